@@ -1,11 +1,11 @@
 //! A shard leader's role in batches (`docs/internals/transactions.md`).
 //!
-//! The leader queues the sequencer's parts and outcomes, and votes when it has applied a part.
-//! `admission` holds back the proposals that access locked keys, or returns them if the batch is
-//! slow (`writers_turn`). If an outcome is overdue, the leader asks the home shard for it.
+//! The leader queues the sequencer's sub-batches and outcomes, and votes when it has applied a
+//! sub-batch. `admission` holds back the proposals that access locked keys, or returns them if the
+//! batch is slow (`writers_turn`). If an outcome is overdue, the leader asks the home shard for it.
 //!
 //! An outcome that no request waits for is held for a moment, so that it shares an append and an
-//! fsync with the part of the next batch.
+//! fsync with the sub-batch of the next batch.
 
 use super::{Group, GroupContext};
 use crate::leader::closed_series::ClosedSeries;
@@ -16,7 +16,7 @@ use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::limits::SLOT_COUNT;
-use proto::log::batch::{BatchCommit, BatchId, BatchPart, LimitFraction, PartRejection, Vote};
+use proto::log::batch::{BatchCommit, BatchId, LimitFraction, SubBatch, SubBatchRejection, Vote};
 use proto::log::entry::ChannelPosition;
 use proto::peer::Message;
 use proto::peer::sequencer::{BatchMessage, HOME};
@@ -118,8 +118,8 @@ impl Group {
             HeldLocks {
                 query: ResendTimer::default(),
                 ..HeldLocks::new(
-                    prepared.part.id,
-                    prepared.part.attempt,
+                    prepared.sub_batch.id,
+                    prepared.sub_batch.attempt,
                     keys,
                     ctx.facts.now.mono,
                     ctx.outbox.excused(),
@@ -135,31 +135,34 @@ impl Group {
         self.batch_leader = BatchLeader { is_ready: true, locks, closed, ..BatchLeader::default() };
     }
 
-    /// Queues a part, or repeats the vote for one that is already applied.
-    pub fn part_received(&mut self, part: Box<BatchPart>, ctx: &mut GroupContext<'_>) {
+    /// Queues a sub-batch, or repeats the vote for one that is already applied.
+    pub fn sub_batch_received(&mut self, sub_batch: Box<SubBatch>, ctx: &mut GroupContext<'_>) {
         self.inherit_locks(ctx);
         let is_busy = self.awaits_outcome() || self.leader_state.has_legacy_part();
-        match self.batch_leader.locks.held.as_mut().filter(|held| held.id == part.id) {
-            Some(held) if held.attempt >= part.attempt => {
-                if held.attempt == part.attempt {
-                    held.fraction = Some(part.fraction);
+        match self.batch_leader.locks.held.as_mut().filter(|held| held.id == sub_batch.id) {
+            Some(held) if held.attempt >= sub_batch.attempt => {
+                if held.attempt == sub_batch.attempt {
+                    held.fraction = Some(sub_batch.fraction);
                 }
                 let applied = self.machine.as_shard().and_then(|shard| shard.batches().prepared());
-                if applied.is_some_and(|known| (known.part.id, known.part.attempt) == (part.id, part.attempt))
-                {
+                if applied.is_some_and(|known| {
+                    (known.sub_batch.id, known.sub_batch.attempt) == (sub_batch.id, sub_batch.attempt)
+                }) {
                     self.send_vote(ctx);
                 }
             }
             // The writes in the queue may be waiting for this very batch.
-            Some(_) => {
-                self.leader_state.queue_part(part, !ctx.facts.planted().is(Planted::RepeatWaitsInQueue))
-            }
+            Some(_) => self
+                .leader_state
+                .queue_sub_batch(sub_batch, !ctx.facts.planted().is(Planted::RepeatWaitsInQueue)),
             // Waiting could deadlock.
             None if is_busy => {
-                let (to, message) = vote_message(self.id, &part, Err(PartRejection::Busy));
+                let (to, message) = vote_message(self.id, &sub_batch, Err(SubBatchRejection::Busy));
                 ctx.outbox.send(to, message);
             }
-            None => self.leader_state.queue_part(part, ctx.facts.planted().is(Planted::PrepareJumpsQueue)),
+            None => self
+                .leader_state
+                .queue_sub_batch(sub_batch, ctx.facts.planted().is(Planted::PrepareJumpsQueue)),
         }
     }
 
@@ -171,7 +174,7 @@ impl Group {
         ctx: &mut GroupContext<'_>,
     ) {
         self.inherit_locks(ctx);
-        self.leader_state.drop_part(id);
+        self.leader_state.drop_sub_batch(id);
         let is_any = ctx.facts.planted().is(Planted::AnyOutcomeUnlocks);
         if self.batch_leader.locks.held.as_ref().is_none_or(|held| held.id != id && !is_any) {
             return;
@@ -230,7 +233,7 @@ impl Group {
         if self.batch_leader.locks.held.as_ref().is_none_or(|held| held.is_stuck(now, excused)) {
             self.leader_state.resume_writes();
             if !self.batch_leader.turn.is_running(now) {
-                self.leader_state.resume_part();
+                self.leader_state.resume_sub_batch();
             }
         }
     }
@@ -238,9 +241,9 @@ impl Group {
     /// Records that a coordinator has sent its returned writes again.
     pub fn writes_resent(&mut self, coordinator: CoordinatorId) {
         self.batch_leader.turn.confirm(coordinator);
-        // The next part may have arrived before them, and not have been deferred yet.
+        // The next sub-batch may have arrived before them, and not have been deferred yet.
         if self.batch_leader.locks.held.is_none() {
-            self.leader_state.postpone_part();
+            self.leader_state.postpone_sub_batch();
         }
     }
 
@@ -310,34 +313,34 @@ impl Group {
         }
     }
 
-    /// A leader that does not know the part's fraction assumes the smallest. If that is not enough,
-    /// it votes when the sequencer sends the part again.
+    /// A leader that does not know the sub-batch's fraction assumes the smallest. If that is not
+    /// enough, it votes when the sequencer sends the sub-batch again.
     fn send_vote(&self, ctx: &mut GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard() else { return };
-        let Some(part) = shard.batches().prepared().map(|prepared| &prepared.part) else { return };
+        let Some(sub_batch) = shard.batches().prepared().map(|prepared| &prepared.sub_batch) else { return };
         let held = self.batch_leader.locks.held.as_ref();
         let fraction = held
-            .filter(|held| (held.id, held.attempt) == (part.id, part.attempt))
+            .filter(|held| (held.id, held.attempt) == (sub_batch.id, sub_batch.attempt))
             .and_then(|held| held.fraction);
         let smallest = LimitFraction::one_of(SLOT_COUNT.into());
         let vote = shard.vote(fraction.unwrap_or(smallest), ctx.facts.config.execution_clock);
         if let Some(vote) =
             vote.filter(|vote| fraction.is_some() || !vote.as_ref().is_ok_and(|it| it.is_truncated))
         {
-            let (to, message) = vote_message(self.id, part, vote.map(Box::new));
+            let (to, message) = vote_message(self.id, sub_batch, vote.map(Box::new));
             ctx.outbox.send_vote(to, message);
         }
     }
 }
 
-/// A shard's reply to a part, and the node that gets it.
+/// A shard's reply to a sub-batch, and the node that gets it.
 pub fn vote_message(
     shard: GroupId,
-    part: &BatchPart,
-    vote: Result<Box<Vote>, PartRejection>,
+    sub_batch: &SubBatch,
+    vote: Result<Box<Vote>, SubBatchRejection>,
 ) -> (NodeId, Message) {
-    let message = BatchMessage::Vote { shard, id: part.id, attempt: part.attempt, vote };
-    (part.id.node, Message::Batch { group: HOME, message })
+    let message = BatchMessage::Vote { shard, id: sub_batch.id, attempt: sub_batch.attempt, vote };
+    (sub_batch.id.node, Message::Batch { group: HOME, message })
 }
 
 #[cfg(debug_assertions)]
@@ -353,7 +356,8 @@ impl Group {
         }
         let Some(shard) = self.machine.as_shard() else { return };
         let proposed = leader.locks.held.as_ref().map(|held| (held.id, held.attempt, held.keys.named()));
-        let applied = shard.batches().prepared().map(|it| (it.part.id, it.part.attempt, it.locks.named()));
+        let applied =
+            shard.batches().prepared().map(|it| (it.sub_batch.id, it.sub_batch.attempt, it.locks.named()));
         assert!(proposed == applied, "the leader of group {} has other locks than its state", self.id);
     }
 }

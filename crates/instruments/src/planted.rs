@@ -108,7 +108,7 @@ planted! {
     HolderByAnEarlierClock,
     /// A holder looks for a key only in the entries that it knows to be committed.
     HolderIgnoresUncommitted,
-    /// A holder ignores the keys that an unapplied part of a batch will lock.
+    /// A holder ignores the keys that an unapplied sub-batch will lock.
     PrepareNamesNoKeys,
     /// A holder keeps its table of named keys when the term changes.
     ScanSurvivesTerm,
@@ -146,9 +146,10 @@ planted! {
     TombstonesDropped,
     /// Applying the entry of a tentative write panics.
     EntryPanics,
-    /// The base of an archive is the state of a backup, which lacks the staged values of a part.
+    /// The base of an archive is the state of a backup, which lacks the staged values of a
+    /// sub-batch.
     BaseWithoutStaged,
-    /// A replay ends at its time, without the outcome of the part that waits then.
+    /// A replay ends at its time, without the outcome of the sub-batch that waits then.
     ReplayDropsPart,
     /// The state machine applies an assignment whose `seen` is below the gc floor.
     FloorNotEnforced,
@@ -230,15 +231,15 @@ planted! {
     PreparesTooLate,
     /// The shard that decides forgets a commit before all participants have it.
     ForgottenEarly,
-    /// A commit may be earlier than the time at which a part was prepared.
+    /// A commit may be earlier than the time at which a sub-batch was prepared.
     TimestampOfFirstPart,
-    /// A participant applies its part at its own time, which may be before the commit.
+    /// A participant applies its sub-batch at its own time, which may be before the commit.
     TimestampPerShard,
-    /// A leader proposes writes, strong and weak ones, while a part waits for its outcome.
+    /// A leader proposes writes, strong and weak ones, while a sub-batch waits for its outcome.
     WriteThroughLock,
-    /// A leader serves linearizable reads while a part waits for its outcome.
+    /// A leader serves linearizable reads while a sub-batch waits for its outcome.
     PreparedKeyRead,
-    /// The safe time passes a part that waits for its outcome.
+    /// The safe time passes a sub-batch that waits for its outcome.
     SafeTimeShowsHalf,
     /// The effects of a script meet a key that has expired since it was prepared.
     LockedKeyExpires,
@@ -249,17 +250,17 @@ planted! {
     WatchedNotLocked,
     /// A command starts while an earlier transaction on its connection is in flight.
     PipelineOvertakes,
-    /// A snapshot lacks prepared parts and commits.
+    /// A snapshot lacks prepared sub-batches and commits.
     LocksNotInSnapshot,
     /// The entry that commits a batch does not record the replies in the dedup table.
     AnswersNotKept,
-    /// The home shard applies its own part by a later entry than the commit.
+    /// The home shard applies its own sub-batch by a later entry than the commit.
     HomePartAfterCommit,
     /// The sequencer commits although a script has used a stale copy.
     StaleCopyCounts,
     /// A watched key may be written by an earlier request of the same batch.
     WatchMissesItsBatch,
-    /// The vote for an earlier attempt counts for a repeated part.
+    /// The vote for an earlier attempt counts for a repeated sub-batch.
     OldVoteCounts,
     /// A sequencer that loses its leadership aborts a batch whose commit it has proposed.
     AbortsAfterProposing,
@@ -267,11 +268,11 @@ planted! {
     OverwrittenCopyKept,
     /// The outcome of any batch releases the leader's locks.
     AnyOutcomeUnlocks,
-    /// A new leader does not take over the locks of the part that waits.
+    /// A new leader does not take over the locks of the sub-batch that waits.
     NewLeaderForgetsLocks,
-    /// A repeated part waits behind the writes that its own locks block.
+    /// A repeated sub-batch waits behind the writes that its own locks block.
     RepeatWaitsInQueue,
-    /// The first part of a batch passes the writes that wait.
+    /// The first sub-batch passes the writes that wait.
     PrepareJumpsQueue,
     /// A read that waits for a lock is not served before the next batch takes the lock again.
     ReadStarves,
@@ -291,7 +292,7 @@ planted! {
     AnswerOfOtherCalls,
     /// The sequencer finds a lost shard only by a batch's timeout.
     LostShardAwaited,
-    /// Each shard runs its part at its own time.
+    /// Each shard runs its sub-batch at its own time.
     TimePerShard,
     /// A read of several shards accepts the first reply of each.
     MgetLooksOnce,
@@ -406,7 +407,7 @@ planted! {
     PromptWriteLoses,
     /// A write counts as prompt however late the log resolves it.
     LateWriteIsPrompt,
-    /// For arbitration, a part of a batch counts at the entry of its outcome.
+    /// For arbitration, a sub-batch counts at the entry of its outcome.
     BatchCountsAtOutcome,
     /// A hint follows no commit.
     HintHearsNothing,

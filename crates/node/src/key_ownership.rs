@@ -39,8 +39,8 @@ pub(crate) fn owns_keys(facts: &Facts, replicas: &Replicas, message: &Message) -
         | Message::HandOffHints { group, operations } => {
             passes(replicas, group, |it| operations.iter().all(|operation| it.owns_write(&operation.write)))
         }
-        Message::Batch { group, message } if let Some(part) = message.part() => {
-            passes(replicas, group, |it| it.owns_part(part))
+        Message::Batch { group, message } if let Some(sub_batch) = message.sub_batch() => {
+            passes(replicas, group, |it| it.owns_sub_batch(sub_batch))
         }
         Message::Batch { group, message: BatchMessage::ItemsWanted { keys, .. } } => {
             passes(replicas, group, |it| keys.iter().all(|(key, _)| it.owns_key(key)))

@@ -1,5 +1,6 @@
 //! The part that this worker's leaders take in the sequencer's batches, outside their logs: they
-//! supply keys, answer calls, and delay outcomes so that those share an fsync with the next part.
+//! supply keys, answer calls, and delay outcomes so that those share an fsync with the next
+//! sub-batch.
 //!
 //! The sequencer learns of a leader when it is elected, one consensus round before it serves. An
 //! *early message* is kept, because the whole batch would otherwise wait for a resend.

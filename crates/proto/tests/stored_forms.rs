@@ -9,7 +9,7 @@ use bytes::Bytes;
 use proto::commands;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
-use proto::log::batch::{BatchCommit, BatchId, BatchPart, Effect, StagedChunk, StagedValue};
+use proto::log::batch::{BatchCommit, BatchId, Effect, StagedChunk, StagedValue, SubBatch};
 use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction, Fingerprint, LogEntry};
 use proto::log::lifetime::{Details, Found, Lifetime, Supplied, ValueCopy};
 use proto::log::tentative::{Dot, Dots, Operation, Origin, Watermark};
@@ -464,7 +464,7 @@ fn batches(proposed: Timestamp, position: ChannelPosition) -> [(&'static str, Lo
         cause: Some(Box::new(parsed("RENAME k {k}2"))),
         staged: Some(StagedValue { index: 1, bytes: 300 }),
     };
-    let part = BatchPart {
+    let sub_batch = SubBatch {
         id,
         attempt: 3,
         time: at(8),
@@ -487,7 +487,7 @@ fn batches(proposed: Timestamp, position: ChannelPosition) -> [(&'static str, Lo
         messages: vec![Publication { channel: b("c"), message: b("m"), is_sharded: true }],
     };
     [
-        ("batch prepare", LogEntry::BatchPrepare { proposed, part: Box::new(part) }),
+        ("batch prepare", LogEntry::BatchPrepare { proposed, sub_batch: Box::new(sub_batch) }),
         ("batch commit", LogEntry::BatchCommit { proposed, commit: Box::new(commit) }),
         ("batch outcome", LogEntry::BatchOutcome { is_awaited: true, proposed, id, committed: Some(at(9)) }),
     ]

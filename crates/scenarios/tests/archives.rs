@@ -111,7 +111,7 @@ fn a_base_and_its_entries_equal_the_backup_of_a_time() {
 }
 
 #[test]
-fn a_base_needs_its_staged_values_and_a_waiting_part_its_outcome() {
+fn a_base_needs_its_staged_values_and_a_waiting_sub_batch_its_outcome() {
     for planted in [Planted::BaseWithoutStaged, Planted::ReplayDropsPart] {
         let is_equal = |seed| catch_unwind(|| replay_equals_backup(seed, planted)).unwrap_or(false);
         assert!(!(0..200).all(is_equal), "{planted:?}");

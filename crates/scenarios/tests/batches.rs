@@ -33,13 +33,13 @@ fn lose_quorum(cluster: &mut Cluster, lost: GroupId) {
         Some(Box::new(move |message| matches!(message, Message::Consensus { group, .. } if *group == lost)));
 }
 
-/// Counts the parts that are sent to other nodes.
-fn count_parts(cluster: &mut Cluster) -> Rc<Cell<usize>> {
+/// Counts the sub-batches that are sent to other nodes.
+fn count_sub_batches(cluster: &mut Cluster) -> Rc<Cell<usize>> {
     let count = Rc::new(Cell::new(0));
     let counted = count.clone();
     cluster.tampers = Some(Box::new(move |_, message| {
-        let is_part = matches!(message, Message::Batch { message, .. } if message.part().is_some());
-        counted.set(counted.get() + usize::from(is_part));
+        let is_sub_batch = matches!(message, Message::Batch { message, .. } if message.sub_batch().is_some());
+        counted.set(counted.get() + usize::from(is_sub_batch));
     }));
     count
 }
@@ -78,7 +78,7 @@ fn a_script_in_one_shard_joins_the_batches_only_while_they_use_its_key() {
 fn hundreds_of_clients_on_the_same_keys_share_batches_and_get_no_error() {
     let mut cluster = Cluster::new(3, 4).upgraded();
     cluster.delay_ms = 10;
-    let parts = count_parts(&mut cluster);
+    let sub_batches = count_sub_batches(&mut cluster);
     let bodies = [
         transaction(vec![], &["INCR a", "INCR b", "INCR c"]),
         Request::new(script("a b", "GET a;SET a ?;INCR b;GET c;SET c ?")),
@@ -88,7 +88,7 @@ fn hundreds_of_clients_on_the_same_keys_share_batches_and_get_no_error() {
         cluster.reply_to(at, request);
     }
     assert_eq!(cluster.call(0, "MGET a b c"), Reply::Array(vec![text("600"); 3]));
-    assert!(parts.get() < 30, "{} parts", parts.get());
+    assert!(sub_batches.get() < 30, "{} sub-batches", sub_batches.get());
 }
 
 #[test]

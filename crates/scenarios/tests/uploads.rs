@@ -111,7 +111,9 @@ fn every_command_has_the_same_reply_in_chunks_and_no_message_has_a_whole_value()
             let is_exempt = match message {
                 Message::Batch { message, .. } => {
                     !matches!(message, BatchMessage::Vote { .. })
-                        && message.part().is_none_or(|part| part.effects.iter().any(|it| it.cause.is_some()))
+                        && message
+                            .sub_batch()
+                            .is_none_or(|sub_batch| sub_batch.effects.iter().any(|it| it.cause.is_some()))
                 }
                 other => matches!(other, Message::Consensus { .. }),
             };

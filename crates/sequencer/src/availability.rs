@@ -14,7 +14,8 @@ use proto::peer::sequencer::BatchMessage;
 use std::time::Duration;
 
 /// A batch is aborted if a shard has not responded for this long, and for the time that slow links
-/// and disks add to two commits and to the transfer of large parts. That outlasts an election.
+/// and disks add to two commits and to the transfer of large sub-batches. That outlasts an
+/// election.
 pub(crate) const SHARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// A shard's timeout doubles each time that it exceeds it in a row, this many times at most. So
 /// batches still commit on a very slow network.

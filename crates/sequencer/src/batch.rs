@@ -7,10 +7,10 @@ use crate::availability::Availability;
 use crate::cache::CopyCache;
 use crate::copies::Copies;
 use crate::fetch::Fetcher;
-use crate::parts::Participant;
 use crate::programs::Run;
 use crate::queue::{Queue, Queued};
 use crate::shipping::Shipping;
+use crate::sub_batches::Participant;
 use crate::watches::ContendedKeys;
 use crate::{SequencerContext, group_of};
 use bytes::Bytes;
@@ -75,14 +75,14 @@ pub(crate) struct Batch {
     pub(crate) shipping: Shipping,
     /// The result of the last run of its programs.
     pub(crate) run: Run,
-    /// For each request, whether the parts contain it. A live request that they do not contain has
-    /// a changed watched key.
+    /// For each request, whether the sub-batches contain it. A live request that they do not
+    /// contain has a changed watched key.
     pub(crate) executed: Vec<bool>,
     pub(crate) participants: SmallMap<GroupId, Participant>,
-    /// The shards that have rejected a part at the memory limit, and accept the scripts that may
-    /// pass it.
+    /// The shards that have rejected a sub-batch at the memory limit, and accept the scripts that
+    /// may pass it.
     pub(crate) full_shards: Vec<GroupId>,
-    /// How often parts were sent, apart from those that only take locks.
+    /// How often sub-batches were sent, apart from those that only take locks.
     pub(crate) rounds: u32,
     /// How often the present votes were checked.
     pub(crate) checks: u32,
@@ -169,7 +169,7 @@ impl Batch {
                     cache.guesses.record(self.copies.keys.get(&key).is_none_or(|it| it.copy.item.is_some()));
                 }
                 if self.run_programs(queue, cache, availability, ctx) {
-                    self.send_parts(ctx);
+                    self.send_sub_batches(ctx);
                     self.stage = Stage::Voting;
                 }
                 Progress::Moved
@@ -263,14 +263,14 @@ impl Batch {
         if self.stage == Stage::Fetching {
             return;
         }
-        assert_eq!(self.executed.len(), requests, "a batch's parts are those of other requests");
+        assert_eq!(self.executed.len(), requests, "a batch's sub-batches are those of other requests");
         for index in self.run.results.keys() {
-            assert!(self.executed.get(*index) == Some(&true), "a program's writes are in no part");
+            assert!(self.executed.get(*index) == Some(&true), "a program's writes are in no sub-batch");
         }
         for participant in self.participants.values() {
-            let Participant { part, watchers, .. } = participant;
-            assert!(part.id == self.id && part.attempt > 0, "a participant was sent no part");
-            assert_eq!(watchers.len(), part.watches.len(), "a watch has no request");
+            let Participant { sub_batch, watchers, .. } = participant;
+            assert!(sub_batch.id == self.id && sub_batch.attempt > 0, "a participant was sent no sub-batch");
+            assert_eq!(watchers.len(), sub_batch.watches.len(), "a watch has no request");
             assert!(watchers.iter().all(|index| *index < requests), "a watch's request has left the batch");
             let has_voted = participant.vote().is_some_and(|vote| !vote.needs_chunks);
             assert!(self.stage != Stage::Committing || has_voted, "a batch commits without a shard's vote");

@@ -246,8 +246,9 @@ impl Batch {
         }
         let mut is_flushed = self.needs_all_shards;
         if !ctx.config.planted.is(Planted::OverwrittenCopyKept) {
-            let parts = self.participants.values();
-            let later = parts.flat_map(|known| &known.part.steps).filter_map(Step::as_write).map(keys_of);
+            let sub_batches = self.participants.values();
+            let later =
+                sub_batches.flat_map(|known| &known.sub_batch.steps).filter_map(Step::as_write).map(keys_of);
             for keys in later {
                 is_flushed |= keys.is_empty();
                 for key in keys {

@@ -1,15 +1,16 @@
-//! Divides the limits on work and replies among the parts of a batch.
+//! Divides the limits on work and replies among the sub-batches of a batch.
 //!
-//! One node may hold every shard, so limits for each shard would not protect it. All parts start
-//! with equal fractions. Those that need more are sent again, and divide the limit among
-//! themselves. For example, if 2 of 32 parts exceed their fraction, each of them gets a half next.
+//! One node may hold every shard, so limits for each shard would not protect it. All sub-batches
+//! start with equal fractions. Those that need more are sent again, and divide the limit among
+//! themselves. For example, if 2 of 32 sub-batches exceed their fraction, each of them gets a half
+//! next.
 //!
-//! A request is therefore rejected only when `k` parts have each exceeded a `k`th of a limit, which
-//! proves that together they exceed all of it.
+//! A request is therefore rejected only when `k` sub-batches have each exceeded a `k`th of a limit,
+//! which proves that together they exceed all of it.
 
 use crate::batch::Batch;
-use crate::parts::Participant;
-use proto::log::batch::{LimitFraction, PartRejection};
+use crate::sub_batches::Participant;
+use proto::log::batch::{LimitFraction, SubBatchRejection};
 use proto::scaling::Limit;
 use proto::values::reply::Reply;
 use shard::limits::MAX_BATCH_REPLY_BYTES;
@@ -20,18 +21,19 @@ impl Participant {
     }
 
     fn has_too_much_work(&self) -> bool {
-        matches!(self.reply, Some(Err(PartRejection::TooMuchWork(_))))
+        matches!(self.reply, Some(Err(SubBatchRejection::TooMuchWork(_))))
     }
 
-    /// The fraction of its next attempt, if this many parts have steps.
-    pub(crate) fn fraction_among(&self, parts: usize) -> LimitFraction {
-        let equal = LimitFraction::one_of(parts);
+    /// The fraction of its next attempt, if this many sub-batches have steps.
+    pub(crate) fn fraction_among(&self, sub_batches: usize) -> LimitFraction {
+        let equal = LimitFraction::one_of(sub_batches);
         self.granted_fraction.filter(|granted| granted.exceeds(equal)).unwrap_or(equal)
     }
 }
 
 impl Batch {
-    /// Grants larger fractions to the parts that have exceeded theirs. Returns whether any got one.
+    /// Grants larger fractions to the sub-batches that have exceeded theirs. Returns whether any
+    /// got one.
     pub(crate) fn enlarge_fractions(&mut self) -> bool {
         let has_room = self.has_room_for_replies();
         let for_work = self.enlarge_fractions_where(Participant::has_too_much_work);
@@ -44,7 +46,7 @@ impl Batch {
             LimitFraction::one_of(self.participants.values().filter(|known| needs_more(known)).count());
         let mut has_granted = false;
         for known in self.participants.values_mut() {
-            if needs_more(known) && fraction.exceeds(known.part.fraction) {
+            if needs_more(known) && fraction.exceeds(known.sub_batch.fraction) {
                 known.granted_fraction = Some(fraction);
                 has_granted = true;
             }

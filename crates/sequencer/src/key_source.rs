@@ -134,7 +134,7 @@ impl KeySource {
             // An earlier batch may have written the keys, and has its replies already.
             let awaits_outcome = shard.batches().prepared().is_some_and(|prepared| {
                 let is_locked = |target: &Calls| prepared.locks.cover(target.key.as_ref().map(|key| [key]));
-                prepared.part.id < wanted.batch && wanted.targets.iter().any(is_locked)
+                prepared.sub_batch.id < wanted.batch && wanted.targets.iter().any(is_locked)
             });
             if awaits_outcome || shard.last() < wanted.since {
                 return true;

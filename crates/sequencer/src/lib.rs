@@ -12,9 +12,10 @@
 //! 2. `programs` runs its scripts, and `loader` gives them `copies` of their keys. For a key that
 //!    this worker lacks, `inputs` chooses between `fetch` and `shipping` the calls to its leader.
 //!    `cache` keeps copies for later batches.
-//! 3. `parts` sends each shard its part, which locks its keys. `fractions` limits what it may cost.
+//! 3. `sub_batches` sends each shard its sub-batch, which locks its keys. `fractions` limits what
+//!    it may cost.
 //! 4. `votes` checks the copies and the `watches`. If one has changed, the batch runs again and
-//!    keeps its locks. Otherwise `parts` sends the large values that move between shards.
+//!    keeps its locks. Otherwise `sub_batches` sends the large values that move between shards.
 //! 5. `commit` builds the entry that commits the batch, and then sends the replies and outcomes.
 //!
 //! The sequencer stores nothing. Its successor gets the requests again from the coordinators, and
@@ -35,11 +36,11 @@ mod inputs;
 mod key_source;
 pub mod limits;
 mod loader;
-mod parts;
 mod programs;
 mod queue;
 mod shipping;
 mod slow_batches;
+mod sub_batches;
 mod votes;
 mod watches;
 
@@ -343,7 +344,7 @@ impl Sequencer {
             return false;
         }
         let participant = batch.participants.get(&shard);
-        participant.is_some_and(|it| it.part.attempt == attempt && !it.has_replied())
+        participant.is_some_and(|it| it.sub_batch.attempt == attempt && !it.has_replied())
     }
 
     /// Gives the batch more time, if a vote with large replies is among those on their way.
@@ -367,7 +368,8 @@ impl Sequencer {
         }
     }
 
-    /// Resends parts, and aborts a batch that awaits an unavailable shard. Called once per `tick`.
+    /// Resends sub-batches, and aborts a batch that awaits an unavailable shard. Called once per
+    /// `tick`.
     pub fn tick(&mut self, tick: Duration, ctx: &mut SequencerContext<'_>) {
         self.follow_leadership(ctx);
         self.cache.age(ctx.now.mono);
@@ -392,7 +394,7 @@ impl Sequencer {
                 is_hopeless |=
                     self.availability.lacks(group) || self.availability.time_out(group, waited, ctx);
             }
-            if is_hopeless { self.abort(ctx) } else { batch.resend_parts(ctx) }
+            if is_hopeless { self.abort(ctx) } else { batch.resend_sub_batches(ctx) }
         }
     }
 }

@@ -51,7 +51,7 @@ pub(crate) struct Run {
     pub(crate) watched: WatchedKeys,
     /// Whether the last program has left values in the sandbox that the keys will not have.
     is_spoilt: bool,
-    /// Whether the run was cut short, and its parts only take locks.
+    /// Whether the run was cut short, and its sub-batches only take locks.
     pub(crate) needs_locks: bool,
 }
 
@@ -194,8 +194,8 @@ impl Batch {
         (loader.remote, None)
     }
 
-    /// Discards the results of the run, so that its parts only lock what it has read. Returns that
-    /// they are to be sent.
+    /// Discards the results of the run, so that its sub-batches only lock what it has read. Returns
+    /// that they are to be sent.
     fn lock_reads(&mut self) -> bool {
         reached(Mark::BatchLocksReads);
         self.run.results.clear();
@@ -212,7 +212,7 @@ impl Batch {
         is_first
     }
 
-    /// Returns whether parts are to be sent.
+    /// Returns whether sub-batches are to be sent.
     fn lock_all_shards(&mut self, index: usize, queue: &mut Queue, availability: &Availability) -> bool {
         if !self.isolate(index, queue) {
             return false;

@@ -7,8 +7,8 @@
 use crate::batch::{Batch, Progress, Stage};
 use crate::cache::CopyCache;
 use crate::inputs::takes_calls;
-use crate::parts::Participant;
 use crate::queue::{Queue, Queued};
+use crate::sub_batches::Participant;
 use crate::{SequencerContext, group_of};
 use bytes::Bytes;
 use datatypes::aborts;
@@ -17,7 +17,7 @@ use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::log::batch::PartRejection;
+use proto::log::batch::SubBatchRejection;
 use proto::log::tentative::Dots;
 use proto::ops::{Step, Write};
 use proto::peer::sequencer::CrossShardRequest;
@@ -51,12 +51,12 @@ impl Batch {
                         return Progress::Excludes(group);
                     }
                     cache.resolve(group, vote);
-                    if participant.part.locks_shard {
+                    if participant.sub_batch.locks_shard {
                         self.copies.locked_since.entry(group).or_insert(vote.as_of);
                     }
                 }
-                Some(Err(PartRejection::Outdated(newest))) => return Progress::Aborts(*newest),
-                Some(Err(PartRejection::Busy)) => return Progress::Yields(group),
+                Some(Err(SubBatchRejection::Outdated(newest))) => return Progress::Aborts(*newest),
+                Some(Err(SubBatchRejection::Busy)) => return Progress::Yields(group),
                 Some(Err(rejection)) => rejections.push((group, rejection.clone())),
                 None => {}
             }
@@ -93,13 +93,13 @@ impl Batch {
         let mut is_too_much = lacks_room;
         for (group, rejection) in rejections {
             match rejection {
-                PartRejection::OutOfMemory => self.fail_writers(group, &Failure::out_of_memory(), ctx),
-                PartRejection::DiskFull => self.fail_writers(group, &Failure::disk_full(), ctx),
-                PartRejection::TooMuchWork(_) if has_larger_fractions => {}
-                PartRejection::TooMuchWork(error) if !is_shared => self.reply_to_all(&error),
-                PartRejection::Aborted(error) if !is_shared => self.abort_only_request(error),
-                PartRejection::TooMuchWork(_) | PartRejection::Aborted(_) => is_too_much = true,
-                PartRejection::Outdated(_) | PartRejection::Busy => {}
+                SubBatchRejection::OutOfMemory => self.fail_writers(group, &Failure::out_of_memory(), ctx),
+                SubBatchRejection::DiskFull => self.fail_writers(group, &Failure::disk_full(), ctx),
+                SubBatchRejection::TooMuchWork(_) if has_larger_fractions => {}
+                SubBatchRejection::TooMuchWork(error) if !is_shared => self.reply_to_all(&error),
+                SubBatchRejection::Aborted(error) if !is_shared => self.abort_only_request(error),
+                SubBatchRejection::TooMuchWork(_) | SubBatchRejection::Aborted(_) => is_too_much = true,
+                SubBatchRejection::Outdated(_) | SubBatchRejection::Busy => {}
             }
         }
         if is_too_much && is_shared {
@@ -119,7 +119,7 @@ impl Batch {
         let mut wanted = Vec::new();
         for (&group, participant) in &self.participants {
             let Some(vote) = participant.vote() else { continue };
-            for (key, &version) in participant.part.reads.iter().zip(&vote.versions) {
+            for (key, &version) in participant.sub_batch.reads.iter().zip(&vote.versions) {
                 // The previous batch is applied later, but its contents are older.
                 let written = version.filter(|at| vote.previous.is_none_or(|(_, applied)| applied != *at));
                 self.needs_later_time |= written.is_some_and(|at| at.wall_ms() > self.time.wall_ms());
@@ -181,7 +181,7 @@ impl Batch {
     fn check_left_out(&mut self, queue: &mut Queue, planted: Planted) -> bool {
         for participant in self.participants.values() {
             let unwritten = participant.vote().into_iter().flat_map(|vote| &vote.unwritten_watches);
-            for watch in unwritten.filter_map(|watch| participant.part.watches.get(*watch as usize)) {
+            for watch in unwritten.filter_map(|watch| participant.sub_batch.watches.get(*watch as usize)) {
                 self.run.watched.note_unchanged(&watch.key);
             }
         }
@@ -202,8 +202,10 @@ impl Batch {
     /// The tentative writes on which the programs may depend.
     pub(crate) fn dots_read(&self) -> Dots {
         let mut dots = Dots::NONE;
-        let were_read =
-            self.participants.values().filter(|known| self.needs_all_shards || !known.part.reads.is_empty());
+        let were_read = self
+            .participants
+            .values()
+            .filter(|known| self.needs_all_shards || !known.sub_batch.reads.is_empty());
         for vote in were_read.filter_map(|known| known.vote()) {
             dots.join(&vote.dots);
         }
@@ -218,7 +220,7 @@ impl Batch {
             return true;
         }
         self.sources.join(&dots);
-        self.participants.values().all(|known| known.part.effects.is_empty())
+        self.participants.values().all(|known| known.sub_batch.effects.is_empty())
     }
 
     /// Whether the batch's time is late enough. Moves it past all votes otherwise.

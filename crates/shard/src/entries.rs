@@ -101,7 +101,7 @@ impl MetadataMachine {
 }
 
 impl ShardMachine {
-    /// The uploads of a batch's part stay, because a later attempt needs them again.
+    /// The uploads of a sub-batch stay, because a later attempt needs them again.
     #[cold]
     fn apply_with_uploads(&mut self, at: Timestamp, mut entry: Option<&mut LogEntry>) -> Applied {
         self.uploads.expire(at);
@@ -232,7 +232,7 @@ impl ShardMachine {
             LogEntry::Tentative { operation, .. } => return self.resolve(at, operation),
             LogEntry::Decided { id, committed, .. } => return self.decided(at, *id, *committed),
             LogEntry::Finished { ids, .. } => self.two_phase.forget(ids),
-            LogEntry::BatchPrepare { part, .. } => progress = self.prepare_batch(at, take(part)),
+            LogEntry::BatchPrepare { sub_batch, .. } => progress = self.prepare_batch(at, take(sub_batch)),
             LogEntry::BatchCommit { commit, .. } => progress = self.commit_batch(at, take(commit)),
             LogEntry::BatchOutcome { id, committed, .. } => progress = self.finish_batch(at, *id, *committed),
             LogEntry::Promises { promises, hints, watermarks, .. } => {
@@ -298,8 +298,8 @@ pub(super) fn writes_of<'a>(
     batches: &'a Batches,
 ) -> Few<&'a Write> {
     let of_batch = |id: BatchId| {
-        let prepared = batches.prepared().filter(|prepared| prepared.part.id == id);
-        prepared.map_or_else(Few::new, |prepared| prepared.part.writes().collect())
+        let prepared = batches.prepared().filter(|prepared| prepared.sub_batch.id == id);
+        prepared.map_or_else(Few::new, |prepared| prepared.sub_batch.writes().collect())
     };
     match entry {
         LogEntry::Write { action: EntryAction::Apply(write), .. } => SmallVec::from([write]),

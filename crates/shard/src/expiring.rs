@@ -33,7 +33,8 @@ impl ShardMachine {
     #[inline]
     pub(super) fn expire(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
         match entry {
-            // A part must be applied under the rule of its trial run, so the leader tries again.
+            // A sub-batch must be applied under the rule of its trial run, so the leader tries
+            // again.
             Some(&LogEntry::Migration { stage, .. })
                 if stage > self.migration && self.quota.is_some() && self.batches.prepared().is_none() =>
             {

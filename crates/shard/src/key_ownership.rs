@@ -5,10 +5,10 @@
 
 use crate::StateMachine;
 use crate::arbitration::Arbitration;
-use crate::batch::{Batches, PreparedPart};
+use crate::batch::{Batches, PreparedSubBatch};
 use crate::legacy::two_phase::TwoPhase;
 use bytes::Bytes;
-use proto::log::batch::BatchPart;
+use proto::log::batch::SubBatch;
 use proto::log::entry::{EntryAction, LogEntry};
 use proto::ops::{Read, Step, StringRead, Transaction, Watch, Write, WriteScope, keys_of_read};
 use proto::peer::eviction::Victims;
@@ -55,11 +55,11 @@ impl StateMachine {
         self.owns_steps(&transaction.watches, &transaction.steps)
     }
 
-    /// Whether this shard owns all keys of a batch's part.
-    pub fn owns_part(&self, part: &BatchPart) -> bool {
-        part.reads.iter().all(|key| self.owns_key(key))
-            && part.effects.iter().all(|effect| self.owns_write(&effect.write))
-            && self.owns_steps(&part.watches, &part.steps)
+    /// Whether this shard owns all keys of a sub-batch.
+    pub fn owns_sub_batch(&self, sub_batch: &SubBatch) -> bool {
+        sub_batch.reads.iter().all(|key| self.owns_key(key))
+            && sub_batch.effects.iter().all(|effect| self.owns_write(&effect.write))
+            && self.owns_steps(&sub_batch.watches, &sub_batch.steps)
     }
 
     pub(super) fn owns_tables(
@@ -68,8 +68,9 @@ impl StateMachine {
         two_phase: &TwoPhase,
         batches: &Batches,
     ) -> bool {
-        let owns_prepared = |PreparedPart { part, locks, saved, .. }: &PreparedPart| {
-            self.owns_part(part) && locks.named().iter().chain(saved.keys()).all(|key| self.owns_key(key))
+        let owns_prepared = |PreparedSubBatch { sub_batch, locks, saved, .. }: &PreparedSubBatch| {
+            self.owns_sub_batch(sub_batch)
+                && locks.named().iter().chain(saved.keys()).all(|key| self.owns_key(key))
         };
         arbitration.keys_with_history().all(|key| self.owns_key(key))
             && two_phase.prepared().is_none_or(|prepared| self.owns_transaction(&prepared.transaction))
@@ -112,7 +113,7 @@ impl StateMachine {
             }
             LogEntry::Write { action, .. } => self.owns_action(action),
             LogEntry::Tentative { operation, .. } => operation.writes().all(|write| self.owns_write(write)),
-            LogEntry::BatchPrepare { part, .. } => self.owns_part(part),
+            LogEntry::BatchPrepare { sub_batch, .. } => self.owns_sub_batch(sub_batch),
             LogEntry::Evict { victims, .. } => self.owns_victims(victims),
             LogEntry::Empty { .. }
             | LogEntry::Metadata { .. }

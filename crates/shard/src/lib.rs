@@ -136,13 +136,13 @@ pub enum Applied {
         /// Whether it was applied, and was not a duplicate. A duplicate has that verdict too.
         took_effect: bool,
     },
-    /// The shard's part of a batch has changed.
+    /// The shard's sub-batch has changed.
     Batch(BatchProgress),
     /// A transaction without a sequencer has its outcome here.
     Finished {
         /// The transaction.
         id: TransactionId,
-        /// The replies of its part, if this entry applied it.
+        /// The replies of its sub-batch, if this entry applied it.
         outcome: Option<Outcome>,
         /// The dots on which the client depends from now on.
         dots: Dots,

@@ -6,7 +6,7 @@
 pub const MAX_TRANSFERRED_BYTES: usize = 1024 * 1024 * 1024;
 /// Bytes of the replies in one shard's vote. The rest of a frame is for small replies and versions.
 pub(crate) const MAX_VOTE_REPLY_BYTES: usize = 96 * 1024 * 1024;
-/// Bytes of the replies that the parts of a batch divide. A node forwards no larger reply.
+/// Bytes of the replies that the sub-batches of a batch divide. A node forwards no larger reply.
 pub const MAX_BATCH_REPLY_BYTES: usize = proto::limits::MAX_TRANSACTION_REPLY_BYTES;
 
 /// Cross-shard transactions that one shard has committed or aborted and whose participants do not

@@ -45,9 +45,9 @@ pub fn name_keys(entry: &LogEntry, mut report: impl FnMut(&Bytes)) -> Named {
             Named::OnlyThese
         }
         // The batch may be acknowledged before this entry is applied. After that, its locks apply.
-        LogEntry::BatchPrepare { part, .. } => {
+        LogEntry::BatchPrepare { sub_batch, .. } => {
             let mut locks = KeyLocks::default();
-            locks.add(part);
+            locks.add(sub_batch);
             for key in locks.named() {
                 report(key);
             }

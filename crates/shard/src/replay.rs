@@ -1,8 +1,8 @@
 //! The state of a shard as of a time, for backups and restores.
 //!
 //! That state is captured before the first entry after the time, which may be inside a compound
-//! entry. The part of a batch that waits at that moment belongs to it if the batch was committed by
-//! that time. Its keys are locked, so they are added when the part has its outcome.
+//! entry. The sub-batch that waits at that moment belongs to it if the batch was committed by
+//! that time. Its keys are locked, so they are added when the sub-batch has its outcome.
 //!
 //! A running replica applies that rule to its own entries. [`Replay`] applies it to stored ones.
 
@@ -27,25 +27,25 @@ pub fn ends_before(
     comes > at && !machine.awaits_outcome(entry, at)
 }
 
-/// The part of a batch that was waiting when a state was captured.
+/// The sub-batch that was waiting when a state was captured.
 #[derive(Clone, Debug)]
-pub struct PendingPart {
+pub struct PendingSubBatch {
     /// The keys that it writes; `None` if it has locked the whole shard.
     keys: Option<Vec<Bytes>>,
     /// The time of the captured state.
     last: Timestamp,
 }
 
-impl PendingPart {
-    /// The part that waits now, if there is one.
-    pub fn of(machine: &StateMachine) -> Option<PendingPart> {
+impl PendingSubBatch {
+    /// The sub-batch that waits now, if there is one.
+    pub fn of(machine: &StateMachine) -> Option<PendingSubBatch> {
         let prepared = machine.as_shard()?.batches().prepared()?;
-        let keys = || prepared.part.writes().flat_map(keys_of).cloned().collect();
-        Some(PendingPart { keys: (!prepared.locks.is_whole_shard()).then(keys), last: machine.last() })
+        let keys = || prepared.sub_batch.writes().flat_map(keys_of).cloned().collect();
+        Some(PendingSubBatch { keys: (!prepared.locks.is_whole_shard()).then(keys), last: machine.last() })
     }
 
-    /// Completes the state as of `at`, after the machine has applied the part's outcome. Returns
-    /// whether that is now the machine's whole state.
+    /// Completes the state as of `at`, after the machine has applied the sub-batch's outcome.
+    /// Returns whether that is now the machine's whole state.
     pub fn complete(
         &self,
         captured: &mut Frozen,
@@ -74,21 +74,21 @@ pub struct BadEntry {
     pub has_panicked: bool,
 }
 
-/// A batch whose part a replay has applied.
+/// A batch whose sub-batch a replay has applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedBatch {
     /// Its ID.
     pub id: BatchId,
     /// Its commit time.
     pub committed: Timestamp,
-    /// The shards that have a part. Only the shard of the sequencer knows them.
+    /// The shards that have a sub-batch. Only the shard of the sequencer knows them.
     pub participants: Option<Vec<GroupId>>,
 }
 
 #[derive(Debug)]
 enum Stage {
     Running,
-    AwaitsOutcome(Frozen, PendingPart),
+    AwaitsOutcome(Frozen, PendingSubBatch),
     Captured(Frozen),
 }
 
@@ -136,11 +136,11 @@ impl Replay {
         Ok(())
     }
 
-    /// Applies the part that waits, if this batch is its own. That stands in for an outcome which
-    /// the log lacks.
+    /// Applies the sub-batch that waits, if this batch is its own. That stands in for an outcome
+    /// which the log lacks.
     ///
     /// # Errors
-    /// The part cannot be applied.
+    /// The sub-batch cannot be applied.
     pub fn commit(&mut self, batch: &CommittedBatch) -> Result<(), BadEntry> {
         let id = batch.id;
         let proposed = batch.committed.next();
@@ -149,9 +149,9 @@ impl Replay {
         if self.waiting_batch() == Some(id) { self.apply_entry(Some(outcome), &mut drop) } else { Ok(()) }
     }
 
-    /// The batch whose part waits for its outcome.
+    /// The batch whose sub-batch waits for its outcome.
     pub fn waiting_batch(&self) -> Option<BatchId> {
-        Some(self.machine.as_shard()?.batches().prepared()?.part.id)
+        Some(self.machine.as_shard()?.batches().prepared()?.sub_batch.id)
     }
 
     fn apply_entry(
@@ -164,8 +164,10 @@ impl Replay {
         {
             let captured = self.machine.freeze_for_backup();
             let planted = self.machine.as_shard().map(|shard| shard.arbitration.planted).unwrap_or_default();
-            self.stage = match PendingPart::of(&self.machine) {
-                Some(part) if !planted.is(Planted::ReplayDropsPart) => Stage::AwaitsOutcome(captured, part),
+            self.stage = match PendingSubBatch::of(&self.machine) {
+                Some(sub_batch) if !planted.is(Planted::ReplayDropsPart) => {
+                    Stage::AwaitsOutcome(captured, sub_batch)
+                }
                 _ => Stage::Captured(captured),
             };
         }
@@ -176,7 +178,7 @@ impl Replay {
             Some(LogEntry::BatchCommit { commit, .. }) => Some(commit.participants.clone()),
             _ => None,
         };
-        // The state before a part that waits cannot be completed without this entry.
+        // The state before a sub-batch that waits cannot be completed without this entry.
         let before =
             if self.waiting_batch().is_some() { self.machine.safe_time() } else { Timestamp(comes.0 - 1) };
         let applied = catch_unwind(AssertUnwindSafe(|| self.machine.apply_decoded(entry.as_mut())));
@@ -188,15 +190,15 @@ impl Replay {
         if let BatchProgress::Applied(id, committed) = outcome {
             on_batch(CommittedBatch { id, committed, participants });
         }
-        if let Stage::AwaitsOutcome(captured, part) = &mut self.stage {
-            part.complete(captured, self.at, outcome, &self.machine);
+        if let Stage::AwaitsOutcome(captured, sub_batch) = &mut self.stage {
+            sub_batch.complete(captured, self.at, outcome, &self.machine);
             self.stage = Stage::Captured(std::mem::take(captured));
         }
         Ok(())
     }
 
-    /// The state as of its time, or as far as the entries have gone. A part without an outcome is
-    /// not in its keys.
+    /// The state as of its time, or as far as the entries have gone. A sub-batch without an outcome
+    /// is not in its keys.
     pub fn finish(mut self) -> StateMachine {
         if let Stage::Captured(captured) | Stage::AwaitsOutcome(captured, _) = self.stage {
             let is_restored = self.machine.restore(captured.slots.into_iter().collect(), &captured.tables);

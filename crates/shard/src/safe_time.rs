@@ -1,7 +1,7 @@
 //! The safe time of a replica: the time up to which its state is final.
 //!
-//! That is the time of the last entry, except for the keys of a part that waits for its outcome.
-//! The transaction may already be committed, at any time after the part's entry.
+//! That is the time of the last entry, except for the keys of a sub-batch that waits for its
+//! outcome. The transaction may already be committed, at any time after the sub-batch's entry.
 
 use crate::ShardMachine;
 use crate::batch::locks::KeyLocks;

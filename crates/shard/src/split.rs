@@ -6,7 +6,7 @@ use bytes::Bytes;
 use datatypes::{apply, grows};
 use proto::hlc::Timestamp;
 use proto::limits::MAX_POPPED_BYTES;
-use proto::log::batch::BatchPart;
+use proto::log::batch::SubBatch;
 use proto::ops::{
     End, KeyWrite, ListWrite, Presence, SetWrite, SortedSetWrite, Step, StreamWrite, StringWrite, Write,
     single_key,
@@ -141,16 +141,16 @@ pub fn counted<'a>(write: &'a Write, cause: Option<&'a Write>) -> &'a Write {
     cause.filter(|cause| !grows(cause)).unwrap_or(write)
 }
 
-/// The writes of a part, as those limits count them.
-pub fn counted_writes(part: &BatchPart) -> impl Iterator<Item = &Write> {
-    let effects = part.effects.iter().map(|effect| counted(&effect.write, effect.cause.as_deref()));
-    effects.chain(part.steps.iter().filter_map(Step::as_write))
+/// The writes of a sub-batch, as those limits count them.
+pub fn counted_writes(sub_batch: &SubBatch) -> impl Iterator<Item = &Write> {
+    let effects = sub_batch.effects.iter().map(|effect| counted(&effect.write, effect.cause.as_deref()));
+    effects.chain(sub_batch.steps.iter().filter_map(Step::as_write))
 }
 
-/// The bytes of a part's staged values that count against the memory limit.
-pub fn counted_staged_bytes(part: &BatchPart) -> u64 {
+/// The bytes of a sub-batch's staged values that count against the memory limit.
+pub fn counted_staged_bytes(sub_batch: &SubBatch) -> u64 {
     let mut bytes: u64 = 0;
-    for effect in &part.effects {
+    for effect in &sub_batch.effects {
         if let Some(staged) = effect.staged
             && effect.cause.as_deref().is_none_or(grows)
         {

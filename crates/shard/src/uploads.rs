@@ -153,9 +153,9 @@ impl Uploads {
             LogEntry::Write { action: EntryAction::Atomic(transaction), .. } => {
                 transaction.steps.iter_mut().filter_map(Step::as_write_mut).collect()
             }
-            LogEntry::BatchPrepare { part, .. } => {
-                let effects = part.effects.iter_mut().map(|effect| &mut effect.write);
-                effects.chain(part.steps.iter_mut().filter_map(Step::as_write_mut)).collect()
+            LogEntry::BatchPrepare { sub_batch, .. } => {
+                let effects = sub_batch.effects.iter_mut().map(|effect| &mut effect.write);
+                effects.chain(sub_batch.steps.iter_mut().filter_map(Step::as_write_mut)).collect()
             }
             _ => return Vec::new(),
         };

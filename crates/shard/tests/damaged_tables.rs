@@ -7,7 +7,7 @@ use crate::stored_tables::{dot, id, unhex, write};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId, Slot};
 use proto::limits::SLOT_COUNT;
-use proto::log::batch::{BatchId, BatchPart, Effect};
+use proto::log::batch::{BatchId, Effect, SubBatch};
 use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::log::tentative::{Operation, Watermark};
 use proto::log::two_phase::{Prepare, TransactionId};
@@ -183,18 +183,18 @@ fn damaged_filters_cause_no_panic() {
 }
 
 #[test]
-fn damaged_prepared_parts_cause_no_panic() {
+fn damaged_prepared_sub_batches_cause_no_panic() {
     let steps = vec![Step::Write(write("INCR {a}n"))];
-    let part = BatchPart {
+    let sub_batch = SubBatch {
         id: BATCH,
         reads: vec!["{a}r".into()],
         effects: vec![Effect { write: write("SET {a}e 1 PX 9000"), cause: None, staged: None }],
         steps: steps.clone(),
-        ..BatchPart::default()
+        ..SubBatch::default()
     };
     survives_damage_after(&[
         command(1, None, "SET {a}r 1 PX 5"),
-        LogEntry::BatchPrepare { proposed: ZERO, part: Box::new(part) },
+        LogEntry::BatchPrepare { proposed: ZERO, sub_batch: Box::new(sub_batch) },
         LogEntry::Empty { proposed: Timestamp::from_wall_ms(10) },
     ]);
     let prepare = Prepare { id: TRANSACTION, transaction: Transaction { steps, ..Transaction::default() } };

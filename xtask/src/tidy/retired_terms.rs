@@ -50,6 +50,7 @@ const RETIRED: &[(&[&str], &str)] = &[
     (&["read in run", "reads in runs"], "read in a burst"),
     (&["bundle part", "bundle parts"], "leg of a bundle"),
     (&["table parts"], "table sections"),
+    (&["batch part", "part rejection"], "sub-batch"),
     (&["whoever", "somebody", "nobody", "anybody", "everybody"], "the name of the component"),
 ];
 

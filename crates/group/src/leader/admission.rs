@@ -4,7 +4,7 @@
 //! The queue stops at the first proposal that must wait, so the order of a write channel holds. A
 //! write that would stop it for long is returned instead, with the rest of its series.
 //!
-//! Invariant: between a batch's part and its outcome, no entry accesses a locked key.
+//! Invariant: between a sub-batch and its outcome, no entry accesses a locked key.
 
 use super::closed_series::{ClosedSeries, longest_wait};
 use super::proposal::Proposal;
@@ -17,7 +17,7 @@ use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::log::batch::{BatchId, BatchPart, PartRejection};
+use proto::log::batch::{BatchId, SubBatch, SubBatchRejection};
 use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::log::tentative::{Operation, Origin};
 use proto::ops::{ScriptResult, Transaction, Write, keys_of_step};
@@ -98,7 +98,7 @@ impl Admitter<'_> {
             _ if self.work > work_limit::HEAVY => Admission::Wait,
             Proposal::Write { forward, deadline, .. } => self.admit_write(entries, forward, *deadline),
             Proposal::Tentative(operation) => self.admit_tentative(operation),
-            Proposal::BatchPart(part) => self.admit_part(entries, part),
+            Proposal::SubBatch(sub_batch) => self.admit_sub_batch(entries, sub_batch),
             Proposal::BatchCommit(commit) if self.planted.is(Planted::HomePartAfterCommit) => {
                 self.locks.decided = commit.id;
                 Admission::Propose
@@ -322,12 +322,14 @@ impl Admitter<'_> {
         }
     }
 
-    fn admit_part(&mut self, entries: usize, part: &mut BatchPart) -> Admission {
+    fn admit_sub_batch(&mut self, entries: usize, sub_batch: &mut SubBatch) -> Admission {
         let mut keys = match &self.locks.held {
-            Some(held) if held.id == part.id && held.attempt < part.attempt => KeyLocks::clone(&held.keys),
-            Some(held) if held.id == part.id => return Admission::Discard,
-            _ if part.id <= self.locks.decided && !self.planted.is(Planted::PreparesTooLate) => {
-                return self.reject(part, PartRejection::Outdated(self.locks.decided));
+            Some(held) if held.id == sub_batch.id && held.attempt < sub_batch.attempt => {
+                KeyLocks::clone(&held.keys)
+            }
+            Some(held) if held.id == sub_batch.id => return Admission::Discard,
+            _ if sub_batch.id <= self.locks.decided && !self.planted.is(Planted::PreparesTooLate) => {
+                return self.reject(sub_batch, SubBatchRejection::Outdated(self.locks.decided));
             }
             // The sequencer sends it again.
             Some(_) if self.is_stuck() => return Admission::Discard,
@@ -338,42 +340,48 @@ impl Admitter<'_> {
         };
         let fresh = || Sandbox::for_keys_of(self.shard.state(), self.at, self.protocol);
         let is_first = entries == 0 && self.is_quiet;
-        match work_limit::check_steps(self.shard.state(), &part.steps, part.fraction, is_first, fresh) {
+        match work_limit::check_steps(
+            self.shard.state(),
+            &sub_batch.steps,
+            sub_batch.fraction,
+            is_first,
+            fresh,
+        ) {
             Verdict::Propose { .. } => {}
             Verdict::Wait => return Admission::Wait,
-            Verdict::Reject(reply) => return self.reject(part, PartRejection::TooMuchWork(reply)),
+            Verdict::Reject(reply) => return self.reject(sub_batch, SubBatchRejection::TooMuchWork(reply)),
         }
-        let writes = counted_writes(part);
-        let staged_bytes = counted_staged_bytes(part);
+        let writes = counted_writes(sub_batch);
+        let staged_bytes = counted_staged_bytes(sub_batch);
         match self.growing.room_with_staged(self.group, self.shard.state(), writes, staged_bytes, self.memory)
         {
             Room::Available => {}
             Room::Unknown => return Admission::Wait,
-            Room::Exhausted if part.may_pass_memory_limit => {}
-            Room::Exhausted => return self.reject(part, PartRejection::OutOfMemory),
+            Room::Exhausted if sub_batch.may_pass_memory_limit => {}
+            Room::Exhausted => return self.reject(sub_batch, SubBatchRejection::OutOfMemory),
         }
-        let writes_nothing = || part.effects.is_empty() && part.steps.is_empty();
+        let writes_nothing = || sub_batch.effects.is_empty() && sub_batch.steps.is_empty();
         if !(self.planted.is(Planted::WatchedNotLocked) && writes_nothing()) {
-            keys.add(part);
+            keys.add(sub_batch);
         }
-        let mut held = HeldLocks::new(part.id, part.attempt, keys, self.now, self.outbox.excused());
-        held.fraction = Some(part.fraction);
+        let mut held = HeldLocks::new(sub_batch.id, sub_batch.attempt, keys, self.now, self.outbox.excused());
+        held.fraction = Some(sub_batch.fraction);
         match &self.locks.held {
             Some(earlier) => held.since = earlier.since,
             None => self.turn.reset(),
         }
         self.locks.held = Some(held);
-        for effect in &mut part.effects {
+        for effect in &mut sub_batch.effects {
             effect.write.revise_flush();
         }
-        for step in &mut part.steps {
+        for step in &mut sub_batch.steps {
             step.revise_flush();
         }
         Admission::Propose
     }
 
-    fn reject(&mut self, part: &BatchPart, why: PartRejection) -> Admission {
-        let (to, message) = vote_message(self.group, part, Err(why));
+    fn reject(&mut self, sub_batch: &SubBatch, why: SubBatchRejection) -> Admission {
+        let (to, message) = vote_message(self.group, sub_batch, Err(why));
         self.outbox.send(to, message);
         Admission::Discard
     }

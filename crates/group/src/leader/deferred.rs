@@ -1,5 +1,5 @@
 //! The proposals that wait beside a leader's queue during a slow batch: tentative writes of locked
-//! keys, and the next batch's part. They cannot be returned, and must not delay other keys.
+//! keys, and the next batch's sub-batch. They cannot be returned, and must not delay other keys.
 //!
 //! Invariant: a tentative write that must follow a deferred one is deferred too.
 
@@ -13,12 +13,12 @@ pub(crate) struct Deferred {
     writes: Vec<Proposal>,
     /// The number of each origin's first write among them.
     firsts: SmallMap<Origin, u64>,
-    part: Option<Proposal>,
+    sub_batch: Option<Proposal>,
 }
 
 impl Deferred {
     pub(crate) fn is_empty(&self) -> bool {
-        self.writes.is_empty() && self.part.is_none()
+        self.writes.is_empty() && self.sub_batch.is_none()
     }
 
     pub(crate) fn add(&mut self, proposal: Proposal) {
@@ -26,8 +26,8 @@ impl Deferred {
             self.firsts.entry(operation.dot.origin).or_insert(operation.dot.number);
             self.writes.push(proposal);
         } else {
-            debug_assert!(self.part.is_none() && matches!(proposal, Proposal::BatchPart(_)));
-            self.part = Some(proposal);
+            debug_assert!(self.sub_batch.is_none() && matches!(proposal, Proposal::SubBatch(_)));
+            self.sub_batch = Some(proposal);
         }
     }
 
@@ -43,12 +43,12 @@ impl Deferred {
         std::mem::take(&mut self.writes)
     }
 
-    pub(crate) fn take_part(&mut self) -> Option<Proposal> {
-        self.part.take()
+    pub(crate) fn take_sub_batch(&mut self) -> Option<Proposal> {
+        self.sub_batch.take()
     }
 
     #[cfg(debug_assertions)]
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Proposal> {
-        self.writes.iter().chain(&self.part)
+        self.writes.iter().chain(&self.sub_batch)
     }
 }

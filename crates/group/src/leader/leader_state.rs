@@ -21,7 +21,7 @@ use maps::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, ReplicaId, Term};
 use proto::limits::{MAX_COMPOUND_BYTES, MAX_UNCOMMITTED_BYTES_PER_GROUP};
-use proto::log::batch::{BatchId, BatchPart};
+use proto::log::batch::{BatchId, SubBatch};
 use proto::log::compound_entry::CompoundBuilder;
 use proto::log::tentative::{Dot, Dots, Operation, Origin, Watermark};
 use proto::peer::eviction::Victims;
@@ -66,8 +66,8 @@ pub struct LeaderState {
     deferred: Deferred,
     /// The size of both.
     proposal_bytes: usize,
-    /// The batch and the attempt of the one part in the queue.
-    queued_part: Option<(BatchId, u32)>,
+    /// The batch and the attempt of the one sub-batch in the queue.
+    queued_sub_batch: Option<(BatchId, u32)>,
     /// False if no queued proposal is the part of a transaction without a sequencer.
     may_have_legacy_part: bool,
     queued_evictions: usize,
@@ -417,32 +417,32 @@ impl LeaderState {
         self.proposals.insert(place, proposal);
     }
 
-    /// Queues the part of a batch, unless it or a later one is queued. It replaces an earlier one,
+    /// Queues a sub-batch, unless it or a later one is queued. It replaces an earlier one,
     /// whose sequencer has moved on or was deposed.
-    pub(crate) fn queue_part(&mut self, part: Box<BatchPart>, goes_first: bool) {
-        if self.queued_part.is_some_and(|queued| queued >= (part.id, part.attempt)) {
+    pub(crate) fn queue_sub_batch(&mut self, sub_batch: Box<SubBatch>, goes_first: bool) {
+        if self.queued_sub_batch.is_some_and(|queued| queued >= (sub_batch.id, sub_batch.attempt)) {
             return;
         }
-        if let Some((earlier, _)) = self.queued_part {
-            self.drop_part(earlier);
+        if let Some((earlier, _)) = self.queued_sub_batch {
+            self.drop_sub_batch(earlier);
         }
-        self.queued_part = Some((part.id, part.attempt));
+        self.queued_sub_batch = Some((sub_batch.id, sub_batch.attempt));
         if goes_first {
-            self.push_front(Proposal::BatchPart(part))
+            self.push_front(Proposal::SubBatch(sub_batch))
         } else {
-            self.push(Proposal::BatchPart(part))
+            self.push(Proposal::SubBatch(sub_batch))
         }
     }
 
-    /// Removes the queued part of this batch, if there is one.
-    pub(crate) fn drop_part(&mut self, id: BatchId) {
-        if self.queued_part.take_if(|(queued, _)| *queued == id).is_some()
-            && let Some(part) = self.deferred.take_part().or_else(|| {
-                let is_part = |queued: &Proposal| matches!(queued, Proposal::BatchPart(_));
-                self.proposals.remove(self.proposals.iter().position(is_part)?)
+    /// Removes the queued sub-batch of this batch, if there is one.
+    pub(crate) fn drop_sub_batch(&mut self, id: BatchId) {
+        if self.queued_sub_batch.take_if(|(queued, _)| *queued == id).is_some()
+            && let Some(sub_batch) = self.deferred.take_sub_batch().or_else(|| {
+                let is_sub_batch = |queued: &Proposal| matches!(queued, Proposal::SubBatch(_));
+                self.proposals.remove(self.proposals.iter().position(is_sub_batch)?)
             })
         {
-            self.proposal_bytes -= weight(&part);
+            self.proposal_bytes -= weight(&sub_batch);
         }
     }
 
@@ -459,16 +459,16 @@ impl LeaderState {
         }
     }
 
-    /// Puts the deferred part at the end of the queue.
-    pub(crate) fn resume_part(&mut self) {
-        self.proposals.extend(self.deferred.take_part());
+    /// Puts the deferred sub-batch at the end of the queue.
+    pub(crate) fn resume_sub_batch(&mut self) {
+        self.proposals.extend(self.deferred.take_sub_batch());
     }
 
-    /// Moves the queued part, if there is one, behind all other proposals.
-    pub(crate) fn postpone_part(&mut self) {
-        let at = self.proposals.iter().position(|queued| matches!(queued, Proposal::BatchPart(_)));
-        let part = at.and_then(|at| self.proposals.remove(at));
-        self.proposals.extend(part);
+    /// Moves the queued sub-batch, if there is one, behind all other proposals.
+    pub(crate) fn postpone_sub_batch(&mut self) {
+        let at = self.proposals.iter().position(|queued| matches!(queued, Proposal::SubBatch(_)));
+        let sub_batch = at.and_then(|at| self.proposals.remove(at));
+        self.proposals.extend(sub_batch);
     }
 
     /// Takes the next batch of proposals, and encodes them. `admit` decides about each, and
@@ -518,7 +518,7 @@ impl LeaderState {
                     *refused = Some(GrowthRejection::ForMemory);
                 }
                 (Admission::Discard, Proposal::Tentative(_)) => self.window.discarded(),
-                (_, Proposal::BatchPart(_)) => self.queued_part = None,
+                (_, Proposal::SubBatch(_)) => self.queued_sub_batch = None,
                 (_, Proposal::Evict(_)) => self.queued_evictions -= 1,
                 _ => {}
             }
@@ -572,7 +572,7 @@ impl LeaderState {
             }
         }
         self.proposal_bytes = 0;
-        self.queued_part = None;
+        self.queued_sub_batch = None;
         self.queued_evictions = 0;
         self.deferred = Deferred::default();
         self.allowance_from = None;
@@ -594,15 +594,18 @@ impl LeaderState {
     pub(crate) fn check_invariants(&self) {
         let mut bytes = 0;
         let mut evictions = 0;
-        let mut part = None;
+        let mut sub_batch = None;
         let mut has_expire = false;
         let mut order = AcceptedWrites::default();
         for (at, proposal) in self.proposals.iter().chain(self.deferred.iter()).enumerate() {
             bytes += weight(proposal);
             match proposal {
                 Proposal::Write { forward, .. } => self.accepted.check_queued(&forward.position, &mut order),
-                Proposal::BatchPart(queued) => {
-                    assert!(part.replace((queued.id, queued.attempt)).is_none(), "two parts are queued");
+                Proposal::SubBatch(queued) => {
+                    assert!(
+                        sub_batch.replace((queued.id, queued.attempt)).is_none(),
+                        "two sub-batches are queued"
+                    );
                 }
                 Proposal::Stepped(_) => assert!(at == 0, "an entry would count a time step as elapsed time"),
                 Proposal::Evict(_) => evictions += 1,
@@ -613,7 +616,7 @@ impl LeaderState {
         assert_eq!(self.proposal_bytes, bytes, "a leader has miscounted its queued bytes");
         assert_eq!(self.queued_evictions, evictions, "a leader has miscounted its queued evictions");
         assert!(evictions <= MAX_QUEUED_EVICTIONS, "too many evictions are queued");
-        assert!(self.queued_part == part, "a leader's record of its queued part is wrong");
+        assert!(self.queued_sub_batch == sub_batch, "a leader's record of its queued sub-batch is wrong");
         assert!(
             matches!(self.expiring, Expiring::Waits) == has_expire,
             "a leader has lost track of an Expire"

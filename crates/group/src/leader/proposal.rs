@@ -7,7 +7,7 @@ use bytes::Bytes;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::ids::ReplicaId;
-use proto::log::batch::{BatchCommit, BatchId, BatchPart};
+use proto::log::batch::{BatchCommit, BatchId, SubBatch};
 use proto::log::compound_entry::CompoundBuilder;
 use proto::log::entry::{EntryAction, LogEntry};
 use proto::log::tentative::{Origin, Watermark};
@@ -77,8 +77,8 @@ pub(crate) enum Proposal {
     Migration(proto::log::migration::Stage),
     /// The time was set forward by this many milliseconds.
     Stepped(u64),
-    /// This shard's part of a batch.
-    BatchPart(Box<BatchPart>),
+    /// This shard's sub-batch.
+    SubBatch(Box<SubBatch>),
     /// The commit of a batch, in the home shard.
     BatchCommit(Box<BatchCommit>),
     /// The outcome of a batch.
@@ -123,7 +123,7 @@ pub(crate) fn weight(proposal: &Proposal) -> usize {
         | Proposal::Left(..)
         | Proposal::Migration(_)
         | Proposal::BatchOutcome { .. } => 48,
-        Proposal::BatchPart(part) => part.weight_bytes(),
+        Proposal::SubBatch(sub_batch) => sub_batch.weight_bytes(),
         Proposal::BatchCommit(commit) => commit.weight_bytes(),
     }
 }
@@ -188,7 +188,7 @@ pub(crate) fn push_entry(
         &mut Proposal::Migration(stage) => LogEntry::Migration { proposed, stage },
         &mut Proposal::Left(origin, since) => LogEntry::Left { proposed, origin, since },
         &mut Proposal::Stepped(by_ms) => LogEntry::Stepped { proposed, by_ms },
-        Proposal::BatchPart(part) => LogEntry::BatchPrepare { proposed, part: take(part) },
+        Proposal::SubBatch(sub_batch) => LogEntry::BatchPrepare { proposed, sub_batch: take(sub_batch) },
         Proposal::BatchCommit(commit) => LogEntry::BatchCommit { proposed, commit: take(commit) },
         &mut Proposal::BatchOutcome { id, committed, is_awaited } => {
             LogEntry::BatchOutcome { is_awaited, proposed, id, committed }

@@ -64,7 +64,7 @@ pub(crate) fn check_steps(
 }
 
 fn limit_of(fraction: LimitFraction) -> u64 {
-    MAX_COMMAND_WORK / fraction.parts() as u64
+    MAX_COMMAND_WORK / fraction.sub_batches() as u64
 }
 
 /// `potential` is the work with the largest possible values, and `exact` computes the real work.
@@ -80,9 +80,9 @@ fn verdict(
         return Verdict::Wait;
     }
     let work = if could_exceed && work <= limit_of(fraction) { exact() } else { work };
-    // A client gets the error only if all the parts that divide the limit have exceeded it.
-    let in_all_parts = work.saturating_mul(fraction.parts() as u64);
-    work::rejection(in_all_parts).map_or(Verdict::Propose { work }, Verdict::Reject)
+    // A client gets the error only if all the sub-batches that divide the limit have exceeded it.
+    let in_all_sub_batches = work.saturating_mul(fraction.sub_batches() as u64);
+    work::rejection(in_all_sub_batches).map_or(Verdict::Propose { work }, Verdict::Reject)
 }
 
 /// The work of a transaction, with each step estimated on the state that the earlier ones leave.

@@ -1,8 +1,9 @@
 //! After a slow batch, the writes that were returned for its locks precede the next batch.
 //! Otherwise batches that follow each other closely would starve them.
 //!
-//! The leader tells their coordinators when it has applied the outcome. The next batch's first part
-//! waits until all have confirmed that they have sent the writes again, or for a limited time.
+//! The leader tells their coordinators when it has applied the outcome. The next batch's first
+//! sub-batch waits until all have confirmed that they have sent the writes again, or for a limited
+//! time.
 
 use proto::ids::CoordinatorId;
 use proto::time::Mono;

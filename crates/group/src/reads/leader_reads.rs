@@ -63,7 +63,7 @@ pub struct PendingRead {
     /// The wall time in milliseconds against which expiry is checked. It is set when the read is
     /// first attempted.
     pub expiry_time_ms: Option<u64>,
-    /// In a read of several shards, the other parts may show expiries up to this time.
+    /// In a read of several shards, the other legs may show expiries up to this time.
     pub min_expiry_time_ms: u64,
     /// The read may take longer than a lease lasts, or has already done so. Only a round proves it.
     pub is_slow: bool,

@@ -2,7 +2,7 @@
 //! quorum round.
 //!
 //! A replica's *safe time* is the timestamp of its last applied entry. For a locked key it is just
-//! before the part that waits for its outcome. Nothing will ever be committed at or below it,
+//! before the sub-batch that waits for its outcome. Nothing will ever be committed at or below it,
 //! because log order is timestamp order. So a read that needs every write up to some time waits
 //! until the safe time has reached it, and is then served from the local state. Its position in the
 //! cluster's total order is the later of its session's time and the version that it read

@@ -17,7 +17,7 @@ use proto::ids::LogIndex;
 use proto::log::entry::LogEntry;
 use proto::peer::SnapshotPoint;
 use shard::arbitration::Verdict;
-use shard::replay::{PendingPart, ends_before};
+use shard::replay::{PendingSubBatch, ends_before};
 use shard::{Applied, BatchProgress, Frozen};
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -30,8 +30,8 @@ pub enum PointInTimeSnapshot {
     Wanted(Timestamp),
     /// The group was already past the time, or a received snapshot moved it past.
     Missed(Timestamp),
-    /// The state is captured, except for a part that waits for its outcome.
-    AwaitsOutcome(Box<CapturedState>, PendingPart),
+    /// The state is captured, except for a sub-batch that waits for its outcome.
+    AwaitsOutcome(Box<CapturedState>, PendingSubBatch),
     /// The state as of the time.
     Kept(Box<CapturedState>),
 }
@@ -128,8 +128,8 @@ impl Group {
                 let point = SnapshotPoint { index, ..self.point() };
                 let content = self.machine.freeze_for_backup();
                 let kept = Box::new(CapturedState { at, point, content, stored: None, resolved_later: 0 });
-                self.point_in_time_snapshots[position] = match PendingPart::of(&self.machine) {
-                    Some(part) => PointInTimeSnapshot::AwaitsOutcome(kept, part),
+                self.point_in_time_snapshots[position] = match PendingSubBatch::of(&self.machine) {
+                    Some(sub_batch) => PointInTimeSnapshot::AwaitsOutcome(kept, sub_batch),
                     None => PointInTimeSnapshot::Kept(kept),
                 };
             }
@@ -150,18 +150,18 @@ impl Group {
         }
     }
 
-    /// Completes the snapshots that wait for the outcome of the part, if this was it.
+    /// Completes the snapshots that wait for the outcome of the sub-batch, if this was it.
     pub(crate) fn complete_point_in_time(&mut self, progress: BatchProgress) {
         if progress == BatchProgress::Prepared {
             return;
         }
         for position in 0..self.point_in_time_snapshots.len() {
-            let PointInTimeSnapshot::AwaitsOutcome(kept, part) = &self.point_in_time_snapshots[position]
+            let PointInTimeSnapshot::AwaitsOutcome(kept, sub_batch) = &self.point_in_time_snapshots[position]
             else {
                 continue;
             };
             let mut kept = kept.clone();
-            if part.complete(&mut kept.content, kept.at, progress, &self.machine) {
+            if sub_batch.complete(&mut kept.content, kept.at, progress, &self.machine) {
                 kept.point = self.point();
             }
             self.point_in_time_snapshots[position] = PointInTimeSnapshot::Kept(kept);

@@ -78,11 +78,11 @@ pub(super) fn attached(shard: &ShardMachine, after: Timestamp, up_to: Timestamp)
 ///
 /// Every reply has them, because a batch can lock more keys in later entries.
 pub(super) fn with_locked_keys(shard: &ShardMachine, mut keys: Vec<Bytes>) -> Option<Vec<Bytes>> {
-    if let Some(part) = shard.batches().prepared()
+    if let Some(sub_batch) = shard.batches().prepared()
         && !shard.arbitration().planted().is(Planted::SharedPullIgnoresLocks)
     {
         let is_recorded = |key: &&Bytes| shard.change_history().is_some_and(|history| history.records(key));
-        keys.extend(part.locks.named().iter().filter(is_recorded).cloned());
+        keys.extend(sub_batch.locks.named().iter().filter(is_recorded).cloned());
     }
     keys.dedup();
     let bytes: usize = keys.iter().map(|key| 4 + key.len()).sum();

@@ -1,5 +1,5 @@
 //! Passes what coordinators and the sequencer forward to the component that serves it: strong
-//! writes, reads of all levels, weak writes, and the parts of batches.
+//! writes, reads of all levels, weak writes, and sub-batches.
 //!
 //! A write that was already applied gets its reply from the dedup table.
 
@@ -14,7 +14,7 @@ use instruments::{Planted, impossible};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::limits::MAX_DEADLINE_MS;
-use proto::log::batch::{BatchId, BatchPart, PartRejection};
+use proto::log::batch::{BatchId, SubBatch, SubBatchRejection};
 use proto::log::entry::{ChannelPosition, EntryAction};
 use proto::log::two_phase::TwoPhaseStep;
 use proto::ops::Read;
@@ -148,8 +148,8 @@ impl Core {
         if !group.view().serves {
             return self.participant.keep_early(id, from, message);
         }
-        let message = match message.into_part() {
-            Ok(part) => return self.part_received(id, part),
+        let message = match message.into_sub_batch() {
+            Ok(sub_batch) => return self.sub_batch_received(id, sub_batch),
             Err(other) => other,
         };
         match message {
@@ -179,21 +179,21 @@ impl Core {
         has_any
     }
 
-    fn part_received(&mut self, id: GroupId, part: Box<BatchPart>) {
+    fn sub_batch_received(&mut self, id: GroupId, sub_batch: Box<SubBatch>) {
         // The outcome would bring this shard's log to the sequencer's time.
         if self.env.facts.disk_health.is_out()
-            || !self.env.clock.accepts(part.id.time, self.env.facts.now.wall_ms)
+            || !self.env.clock.accepts(sub_batch.id.time, self.env.facts.now.wall_ms)
         {
             return;
         }
-        let needs_room = || part.chunk.is_some() || counted_writes(&part).any(grows);
+        let needs_room = || sub_batch.chunk.is_some() || counted_writes(&sub_batch).any(grows);
         if growth_rejection(false, &self.env.facts.disk_health).is_some() && needs_room() {
-            let (to, message) = vote_message(id, &part, Err(PartRejection::DiskFull));
+            let (to, message) = vote_message(id, &sub_batch, Err(SubBatchRejection::DiskFull));
             return self.env.outputs.outbox.send(to, message);
         }
-        self.with_group(id, |group, ctx| group.part_received(part, ctx));
+        self.with_group(id, |group, ctx| group.sub_batch_received(sub_batch, ctx));
         self.env.replicas.dirty.insert(id);
-        // The delayed outcomes of other shards share the part's frames and fsyncs.
+        // The delayed outcomes of other shards share the sub-batch's frames and fsyncs.
         self.participant.end_outcome_delays(&self.env.facts, &mut self.env.replicas);
     }
 

@@ -1,8 +1,8 @@
 //! A batch of cross-shard requests and its two-phase commit (`docs/internals/transactions.md`).
 //!
-//! The sequencer sends each participating shard its *part* of the batch. The shard logs the part,
+//! The sequencer sends each participating shard its *sub-batch*. The shard logs the sub-batch,
 //! which locks its keys, and votes. One entry of the home shard commits the batch. The other shards
-//! then log the outcome, which applies their parts and releases the locks.
+//! then log the outcome, which applies their sub-batches and releases the locks.
 
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, NodeId};
@@ -17,7 +17,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// Identifies a batch. IDs are totally ordered, so a shard needs only the greatest ID with an
-/// outcome to recognise a delayed part.
+/// outcome to recognise a delayed sub-batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BatchId {
     /// The sequencer's clock when it formed the batch, or later if it knows a greater ID.
@@ -26,17 +26,17 @@ pub struct BatchId {
     pub node: NodeId,
 }
 
-/// One shard's part of a batch. A later attempt replaces the part, and keeps its locks.
+/// One shard's sub-batch. A later attempt replaces the sub-batch, and keeps its locks.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct BatchPart {
+pub struct SubBatch {
     /// The batch.
     pub id: BatchId,
-    /// Counts the parts of this batch that were sent to this shard, from 1.
+    /// Counts the sub-batches of this batch that were sent to this shard, from 1.
     pub attempt: u32,
     /// The time at which the batch runs in all shards: expiries are evaluated at it and count from
     /// it.
     pub time: Timestamp,
-    /// Whether all keys of the shard are locked, and not only those that the part names.
+    /// Whether all keys of the shard are locked, and not only those that the sub-batch names.
     pub locks_shard: bool,
     /// The keys that the batch's programs have used. The vote returns their versions.
     pub reads: Vec<Bytes>,
@@ -59,35 +59,35 @@ pub struct BatchPart {
     pub fraction: LimitFraction,
 }
 
-/// The fraction of a transaction's limits on work and replies that one part may use.
+/// The fraction of a transaction's limits on work and replies that one sub-batch may use.
 ///
-/// One node may hold all the shards of a batch, so the parts divide these limits among them.
+/// One node may hold all the shards of a batch, so the sub-batches divide these limits among them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LimitFraction {
-    other_parts: u16,
+    other_sub_batches: u16,
 }
 
 impl LimitFraction {
     /// The limits themselves.
-    pub const WHOLE: LimitFraction = LimitFraction { other_parts: 0 };
+    pub const WHOLE: LimitFraction = LimitFraction { other_sub_batches: 0 };
 
-    /// The fraction of each of this many parts.
-    pub fn one_of(parts: usize) -> LimitFraction {
-        LimitFraction { other_parts: u16::try_from(parts.saturating_sub(1)).unwrap_or(u16::MAX) }
+    /// The fraction of each of this many sub-batches.
+    pub fn one_of(sub_batches: usize) -> LimitFraction {
+        LimitFraction { other_sub_batches: u16::try_from(sub_batches.saturating_sub(1)).unwrap_or(u16::MAX) }
     }
 
-    /// The number of parts that divide the limits.
-    pub fn parts(self) -> usize {
-        usize::from(self.other_parts) + 1
+    /// The number of sub-batches that divide the limits.
+    pub fn sub_batches(self) -> usize {
+        usize::from(self.other_sub_batches) + 1
     }
 
     /// Whether this fraction allows more than the other.
     pub fn exceeds(self, other: LimitFraction) -> bool {
-        self.other_parts < other.other_parts
+        self.other_sub_batches < other.other_sub_batches
     }
 }
 
-/// A chunk of the values that a part's effects refer to.
+/// A chunk of the values that a sub-batch's effects refer to.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct StagedChunk {
     /// Encoded records, which continue those of the previous chunk.
@@ -96,10 +96,10 @@ pub struct StagedChunk {
     pub is_last: bool,
 }
 
-/// A value that is too large for its effect, and follows the part in chunks.
+/// A value that is too large for its effect, and follows the sub-batch in chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct StagedValue {
-    /// Its position among the staged values of the part.
+    /// Its position among the staged values of the sub-batch.
     pub index: u32,
     /// The memory that it uses.
     pub bytes: u64,
@@ -117,30 +117,30 @@ pub struct Effect {
     pub staged: Option<StagedValue>,
 }
 
-/// A shard's vote for its part.
+/// A shard's vote for its sub-batch.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Vote {
-    /// The time of the state that the vote reflects. It includes the part.
+    /// The time of the state that the vote reflects. It includes the sub-batch.
     pub as_of: Timestamp,
     /// For each key of `reads`, its version at the batch's time; `None` if it is absent.
     pub versions: Vec<Option<Timestamp>>,
     /// The indexes of the watches whose keys have changed.
     pub changed_watches: Vec<u32>,
-    /// The indexes of the watches whose keys the part's own writes leave as they are.
+    /// The indexes of the watches whose keys the sub-batch's own writes leave as they are.
     pub unwritten_watches: Vec<u32>,
     /// The reply of each step.
     pub replies: Vec<Reply>,
     /// The execution of each step, or of none. Only frames carry this (`wire::shared_headers`).
     #[serde(skip)]
     pub executions: Vec<Execution>,
-    /// Whether errors replace some replies, because all together exceed the part's fraction.
+    /// Whether errors replace some replies, because all together exceed the sub-batch's fraction.
     pub is_truncated: bool,
     /// Whether chunks of staged values are missing. The replies are then not final.
     pub needs_chunks: bool,
     /// Whether a key may have expired after the batch's time and before it was locked, or was
     /// written then and has its time to live read. The batch then needs a later time.
     pub is_late: bool,
-    /// The last committed batch in which the shard took part, and when it applied that part.
+    /// The last committed batch in which the shard took part, and when it applied its sub-batch.
     pub previous: Option<(BatchId, Timestamp)>,
     /// The tentative writes on which the locked keys depend.
     pub dots: Dots,
@@ -148,22 +148,22 @@ pub struct Vote {
     pub resolved_by: Timestamp,
 }
 
-/// Why a shard's leader did not log a part, or does not vote for it.
+/// Why a shard's leader did not log a sub-batch, or does not vote for it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum PartRejection {
+pub enum SubBatchRejection {
     /// The shard has the outcome of this batch, whose ID is not smaller.
     Outdated(BatchId),
-    /// The part would grow the data, and the memory limit is reached.
+    /// The sub-batch would grow the data, and the memory limit is reached.
     OutOfMemory,
-    /// The part would grow the data, and the disk is nearly full.
+    /// The sub-batch would grow the data, and the disk is nearly full.
     DiskFull,
     /// The steps exceed their fraction of the work limit. This is the error for the client.
     TooMuchWork(Reply),
-    /// The shard has the part of a transaction without a sequencer, which may be waiting for the
-    /// batch's locks in another shard.
+    /// The shard has the part of a transaction without a sequencer, which may be waiting for
+    /// the batch's locks in another shard.
     Busy,
-    /// The part is logged, but one of its steps exceeds a limit. This is the error for the client.
-    /// Only a shard that follows the rules of `Versions::EXACT_REPLIES` sends it.
+    /// The sub-batch is logged, but one of its steps exceeds a limit. This is the error for the
+    /// client. Only a shard that follows the rules of `Versions::EXACT_REPLIES` sends it.
     Aborted(Reply),
 }
 
@@ -172,7 +172,7 @@ pub enum PartRejection {
 pub struct BatchCommit {
     /// The batch.
     pub id: BatchId,
-    /// The shards that have logged a part.
+    /// The shards that have logged a sub-batch.
     pub participants: Vec<GroupId>,
     /// The outcome of each request, for the dedup table, in the order of the write channels.
     #[serde(with = "crate::log::logged_replies")]
@@ -181,7 +181,7 @@ pub struct BatchCommit {
     pub messages: Vec<Publication>,
 }
 
-impl BatchPart {
+impl SubBatch {
     /// Its writes, in the order in which they are applied.
     pub fn writes(&self) -> impl Iterator<Item = &Write> {
         self.effects.iter().map(|effect| &effect.write).chain(self.steps.iter().filter_map(Step::as_write))

@@ -8,7 +8,7 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, Incarnation, NodeId, ReplicaId};
-use crate::log::batch::{BatchCommit, BatchId, BatchPart};
+use crate::log::batch::{BatchCommit, BatchId, SubBatch};
 use crate::log::compound_entry;
 use crate::log::tentative::{Operation, Origin, Watermark};
 use crate::log::two_phase::{Commit, Prepare, TransactionId};
@@ -352,23 +352,23 @@ pub enum LogEntry {
         /// The transactions.
         ids: Vec<TransactionId>,
     },
-    /// Stores this shard's part of a batch, and locks its keys.
+    /// Stores this shard's sub-batch, and locks its keys.
     BatchPrepare {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
-        /// The part.
-        part: Box<BatchPart>,
+        /// The sub-batch.
+        sub_batch: Box<SubBatch>,
     },
-    /// Commits a batch, and applies the home shard's own part. The commit time is just before the
-    /// entry's.
+    /// Commits a batch, and applies the home shard's own sub-batch. The commit time is just before
+    /// the entry's.
     BatchCommit {
         /// The leader's clock when it proposed: later than all votes and all sessions of the batch.
         proposed: Timestamp,
         /// The commit.
         commit: Box<BatchCommit>,
     },
-    /// The outcome of a batch. It applies or drops this shard's part, and releases its locks. In
-    /// the home shard's log, an abort also prevents the commit.
+    /// The outcome of a batch. It applies or drops this shard's sub-batch, and releases its locks.
+    /// In the home shard's log, an abort also prevents the commit.
     BatchOutcome {
         /// Whether a request waited for the locks. This field is first, for `is_background`.
         is_awaited: bool,
@@ -489,7 +489,7 @@ impl LogEntry {
         matches!(bytes, [3 | 4 | 8 | 10 | 12 | 19, ..] | [15, 0, ..] | [compound_entry::TAG, 0, ..])
     }
 
-    /// Whether these bytes encode the part or the commit of a batch, for which all cross-shard
+    /// Whether these bytes encode the sub-batch or the commit of a batch, for which all cross-shard
     /// requests wait.
     pub fn is_urgent(bytes: &[u8]) -> bool {
         matches!(bytes, [13 | 14, ..])
@@ -565,12 +565,12 @@ mod tests {
     }
 
     #[test]
-    fn only_the_parts_and_commits_of_batches_are_urgent() {
+    fn only_the_sub_batches_and_commits_of_batches_are_urgent() {
         let proposed = Timestamp(7);
         let is_urgent = |entry: LogEntry| {
             LogEntry::is_urgent(&postcard::to_vec(&entry).expect("encoding to memory cannot fail"))
         };
-        assert!(is_urgent(LogEntry::BatchPrepare { proposed, part: Default::default() }));
+        assert!(is_urgent(LogEntry::BatchPrepare { proposed, sub_batch: Default::default() }));
         assert!(is_urgent(LogEntry::BatchCommit { proposed, commit: Default::default() }));
         let id = BatchId::default();
         assert!(!is_urgent(LogEntry::BatchOutcome { is_awaited: true, proposed, id, committed: None }));

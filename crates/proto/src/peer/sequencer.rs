@@ -5,7 +5,7 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::GroupId;
-use crate::log::batch::{BatchId, BatchPart, LimitFraction, PartRejection, Vote};
+use crate::log::batch::{BatchId, LimitFraction, SubBatch, SubBatchRejection, Vote};
 use crate::log::tentative::Dots;
 use crate::ops::{Step, Watch};
 use crate::peer::shipped::{Answer, Answers, Calls, CallsWanted};
@@ -55,18 +55,18 @@ pub struct SequencerReply {
 /// A message between the sequencer and a shard's leader. Any of them may be lost.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum BatchMessage {
-    /// To a shard: log this part and vote.
-    Prepare(Box<BatchPart>),
+    /// To a shard: log this sub-batch and vote.
+    Prepare(Box<SubBatch>),
     /// To the sequencer: the reply to `Prepare`.
     Vote {
         /// The shard that votes.
         shard: GroupId,
         /// The batch.
         id: BatchId,
-        /// The attempt of the part.
+        /// The attempt of the sub-batch.
         attempt: u32,
-        /// The vote, if the part is logged.
-        vote: Result<Box<Vote>, PartRejection>,
+        /// The vote, if the sub-batch is logged.
+        vote: Result<Box<Vote>, SubBatchRejection>,
     },
     /// To a shard: the batch has ended.
     Outcome {
@@ -141,16 +141,16 @@ pub enum BatchMessage {
     },
     /// To all nodes: the sequencer is transferring a large value, so requests take longer.
     Transferring,
-    /// Like `Prepare`, for a part that is accepted at the memory limit too.
-    PrepareAtLimit(Box<BatchPart>),
+    /// Like `Prepare`, for a sub-batch that is accepted at the memory limit too.
+    PrepareAtLimit(Box<SubBatch>),
     /// To a shard: run these calls on clones of its values.
     CallsWanted(Box<CallsWanted>),
     /// To the sequencer: the reply to `CallsWanted`.
     Answers(Box<Answers>),
-    /// Like `Prepare`, for a part that divides the limits with others. Since protocol 16.
+    /// Like `Prepare`, for a sub-batch that divides the limits with others. Since protocol 16.
     PrepareFraction {
-        /// The part.
-        part: Box<BatchPart>,
+        /// The sub-batch.
+        sub_batch: Box<SubBatch>,
         /// Its fraction.
         fraction: LimitFraction,
         /// Whether it is accepted at the memory limit too.
@@ -216,39 +216,39 @@ impl CrossShardRequest {
 }
 
 impl BatchMessage {
-    /// The message that carries a part, with those of its fields that are not logged.
-    pub fn prepare(part: Box<BatchPart>) -> BatchMessage {
-        let BatchPart { fraction, may_pass_memory_limit, .. } = *part;
+    /// The message that carries a sub-batch, with those of its fields that are not logged.
+    pub fn prepare(sub_batch: Box<SubBatch>) -> BatchMessage {
+        let SubBatch { fraction, may_pass_memory_limit, .. } = *sub_batch;
         if fraction != LimitFraction::WHOLE {
-            BatchMessage::PrepareFraction { part, fraction, may_pass_memory_limit }
+            BatchMessage::PrepareFraction { sub_batch, fraction, may_pass_memory_limit }
         } else if may_pass_memory_limit {
-            BatchMessage::PrepareAtLimit(part)
+            BatchMessage::PrepareAtLimit(sub_batch)
         } else {
-            BatchMessage::Prepare(part)
+            BatchMessage::Prepare(sub_batch)
         }
     }
 
     /// The reverse of [`BatchMessage::prepare`]. Any other message is returned as the error.
-    pub fn into_part(self) -> Result<Box<BatchPart>, BatchMessage> {
-        let (mut part, fraction, may_pass_memory_limit) = match self {
-            BatchMessage::Prepare(part) => (part, LimitFraction::WHOLE, false),
-            BatchMessage::PrepareAtLimit(part) => (part, LimitFraction::WHOLE, true),
-            BatchMessage::PrepareFraction { part, fraction, may_pass_memory_limit } => {
-                (part, fraction, may_pass_memory_limit)
+    pub fn into_sub_batch(self) -> Result<Box<SubBatch>, BatchMessage> {
+        let (mut sub_batch, fraction, may_pass_memory_limit) = match self {
+            BatchMessage::Prepare(sub_batch) => (sub_batch, LimitFraction::WHOLE, false),
+            BatchMessage::PrepareAtLimit(sub_batch) => (sub_batch, LimitFraction::WHOLE, true),
+            BatchMessage::PrepareFraction { sub_batch, fraction, may_pass_memory_limit } => {
+                (sub_batch, fraction, may_pass_memory_limit)
             }
             other => return Err(other),
         };
-        part.fraction = fraction;
-        part.may_pass_memory_limit = may_pass_memory_limit;
-        Ok(part)
+        sub_batch.fraction = fraction;
+        sub_batch.may_pass_memory_limit = may_pass_memory_limit;
+        Ok(sub_batch)
     }
 
-    /// The part that this message carries.
-    pub fn part(&self) -> Option<&BatchPart> {
+    /// The sub-batch that this message carries.
+    pub fn sub_batch(&self) -> Option<&SubBatch> {
         match self {
-            BatchMessage::Prepare(part)
-            | BatchMessage::PrepareAtLimit(part)
-            | BatchMessage::PrepareFraction { part, .. } => Some(part),
+            BatchMessage::Prepare(sub_batch)
+            | BatchMessage::PrepareAtLimit(sub_batch)
+            | BatchMessage::PrepareFraction { sub_batch, .. } => Some(sub_batch),
             _ => None,
         }
     }
@@ -259,9 +259,9 @@ impl BatchMessage {
             excerpt.iter().flat_map(|excerpt| &excerpt.members).map(|member| 8 + member.len()).sum::<usize>()
         };
         match self {
-            BatchMessage::Prepare(part)
-            | BatchMessage::PrepareAtLimit(part)
-            | BatchMessage::PrepareFraction { part, .. } => part.weight_bytes(),
+            BatchMessage::Prepare(sub_batch)
+            | BatchMessage::PrepareAtLimit(sub_batch)
+            | BatchMessage::PrepareFraction { sub_batch, .. } => sub_batch.weight_bytes(),
             BatchMessage::Vote { vote, .. } => vote.as_ref().map_or(0, |vote| vote.weight_bytes()),
             BatchMessage::ItemsWanted { keys, .. } => {
                 keys.iter().map(|(key, part)| 8 + key.len() + excerpt(part)).sum()

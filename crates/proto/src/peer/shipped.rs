@@ -91,7 +91,7 @@ pub struct Answers {
     pub number: u32,
     /// The time of its state.
     pub as_of: Timestamp,
-    /// The last batch whose part it has applied, and when.
+    /// The last batch whose sub-batch it has applied, and when.
     pub previous: Option<(BatchId, Timestamp)>,
     /// The size of its data.
     pub shard_bytes: u64,

@@ -10,7 +10,7 @@ use instruments::Planted;
 use proto::commands::parse;
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, NodeId};
-use proto::log::batch::{BatchCommit, BatchId, BatchPart};
+use proto::log::batch::{BatchCommit, BatchId, SubBatch};
 use proto::log::entry::LogEntry;
 use proto::ops::Watch;
 use proto::peer::Message;
@@ -61,7 +61,7 @@ pub(super) fn shows_newer_version(message: &mut Message, newest: &mut Timestamp)
 
 fn attempt_of(message: &Message) -> Option<u32> {
     let Message::Batch { message, .. } = message else { return None };
-    message.part().map(|part| part.attempt)
+    message.sub_batch().map(|sub_batch| sub_batch.attempt)
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a_lost_reply_is_repeated_from_the_dedup_table() {
 }
 
 #[test]
-fn nothing_is_committed_if_one_shard_rejects_its_part() {
+fn nothing_is_committed_if_one_shard_rejects_its_sub_batch() {
     only_without(Planted::CommittedWithoutAll, |planted| {
         let mut cluster = Cluster::with(3, 3, Some(100_000), planted).upgraded();
         cluster.call(CLIENT, "SET c 1");
@@ -112,7 +112,7 @@ fn a_script_does_not_answer_from_a_replica_that_is_behind() {
 }
 
 #[test]
-fn only_the_vote_for_the_newest_part_counts() {
+fn only_the_vote_for_the_newest_sub_batch_counts() {
     story(Planted::OldVoteCounts, |cluster| {
         let lost = |message: &Message| is_news(message, A, B) || attempt_of(message) == Some(2);
         cluster.lost = Some(Box::new(lost));
@@ -123,7 +123,7 @@ fn only_the_vote_for_the_newest_part_counts() {
 }
 
 #[test]
-fn a_script_that_runs_again_with_the_same_writes_needs_no_second_part() {
+fn a_script_that_runs_again_with_the_same_writes_needs_no_second_sub_batch() {
     let mut cluster = each_leads_its_shard(Planted::Nothing);
     cluster.lost = Some(Box::new(|message| is_news(message, A, B) || attempt_of(message) == Some(2)));
     cluster.call(A, "SET a 5");
@@ -187,9 +187,14 @@ fn a_watch_that_the_last_batch_has_broken_locks_no_key() {
 #[test]
 fn all_shards_count_expiries_from_one_time() {
     story(Planted::TimePerShard, |cluster| {
-        let is_part_of_a =
+        let is_sub_batch_of_a =
             |message: &Message| matches!(message, Message::Batch { group: to, .. } if *to == group(A));
-        send_losing(cluster, transaction(vec![], &["SET c 1 PX 9000", "SET a 1 PX 9000"]), is_part_of_a, 20);
+        send_losing(
+            cluster,
+            transaction(vec![], &["SET c 1 PX 9000", "SET a 1 PX 9000"]),
+            is_sub_batch_of_a,
+            20,
+        );
         let expiry = in_the_end(cluster, "PEXPIRETIME c");
         expiry != Reply::Int(-2) && expiry == cluster.call(A, "PEXPIRETIME a")
     });
@@ -207,7 +212,7 @@ fn a_counter_that_expires_under_its_lock_does_not_stay_for_ever() {
 }
 
 #[test]
-fn a_commit_is_later_than_every_part() {
+fn a_commit_is_later_than_every_sub_batch() {
     story(Planted::TimestampOfFirstPart, |cluster| {
         cluster.ahead_ms[A] = 200;
         let lost = |message: &Message| is_outcome(message) || is_news(message, A, B);
@@ -217,12 +222,12 @@ fn a_commit_is_later_than_every_part() {
 }
 
 #[test]
-fn every_part_is_applied_after_the_commit_time() {
+fn every_sub_batch_is_applied_after_the_commit_time() {
     story(Planted::TimestampPerShard, |cluster| {
         cluster.ahead_ms[B] = 200;
         let request = send_losing(cluster, transaction(vec![], &BOTH), |message| is_news(message, B, A), 40);
         let outcomes = [cluster.outcome_of(CLIENT, request, "EXEC"), cluster.outcome(A, "GET a")];
-        matches!(outcomes, [Outcome::Done { certificate: commit, .. }, Outcome::Done { certificate: part, .. }] if commit.as_of < part.version)
+        matches!(outcomes, [Outcome::Done { certificate: commit, .. }, Outcome::Done { certificate: read, .. }] if commit.as_of < read.version)
     });
 }
 
@@ -347,8 +352,8 @@ const ID: BatchId = BatchId { time: Timestamp(5), node: NodeId(1) };
 
 fn prepared(at: u64) -> LogEntry {
     let steps = parse(&words("INCR a")).expect("a command").into_step().into_iter().collect();
-    let part = BatchPart { id: ID, attempt: 1, time: Timestamp(5), steps, ..BatchPart::default() };
-    LogEntry::BatchPrepare { proposed: Timestamp(at), part: Box::new(part) }
+    let sub_batch = SubBatch { id: ID, attempt: 1, time: Timestamp(5), steps, ..SubBatch::default() };
+    LogEntry::BatchPrepare { proposed: Timestamp(at), sub_batch: Box::new(sub_batch) }
 }
 
 fn outcome(at: u64, committed: Option<Timestamp>) -> LogEntry {
@@ -361,7 +366,7 @@ fn commit(at: u64) -> LogEntry {
 }
 
 #[test]
-fn an_abort_behind_the_commit_does_not_drop_the_home_shards_part() {
+fn an_abort_behind_the_commit_does_not_drop_the_home_shards_sub_batch() {
     let entries = [prepared(10), commit(20), outcome(30, None)];
     only_without(Planted::HomePartAfterCommit, |planted| after(planted, &entries).freeze().keys() == 1);
 }
@@ -375,8 +380,9 @@ fn eviction_spares_a_key_that_is_locked_or_has_another_version() {
         victims: Victims { keys: vec![("a".into(), version)], max_history_bytes: None },
     };
     let id = BatchId { time: Timestamp(25), ..ID };
-    let part = BatchPart { id, attempt: 1, time: id.time, reads: vec!["a".into()], ..BatchPart::default() };
-    let lock = LogEntry::BatchPrepare { proposed: Timestamp(30), part: Box::new(part) };
+    let sub_batch =
+        SubBatch { id, attempt: 1, time: id.time, reads: vec!["a".into()], ..SubBatch::default() };
+    let lock = LogEntry::BatchPrepare { proposed: Timestamp(30), sub_batch: Box::new(sub_batch) };
     let keys_after = |more: &[LogEntry]| after(Planted::Nothing, &[&written, more].concat()).freeze().keys();
     assert_eq!(keys_after(&[evict(version)]), 0);
     assert_eq!(keys_after(&[evict(Timestamp(version.0 - 1))]), 1);
@@ -384,7 +390,7 @@ fn eviction_spares_a_key_that_is_locked_or_has_another_version() {
 }
 
 #[test]
-fn a_part_records_its_write_of_a_key_whose_version_is_the_time_of_the_batch() {
+fn a_sub_batch_records_its_write_of_a_key_whose_version_is_the_time_of_the_batch() {
     let record = LogEntry::RecordChanges {
         proposed: Timestamp(1),
         scope: Some(Scope::Key("a".into())),
@@ -393,11 +399,11 @@ fn a_part_records_its_write_of_a_key_whose_version_is_the_time_of_the_batch() {
     let bytes_at = |time| {
         let id = BatchId { time: Timestamp(25), ..ID };
         let steps = parse(&words("SET a 1")).expect("it is valid").into_step().into_iter().collect();
-        let part = Box::new(BatchPart { id, attempt: 1, time, steps, ..BatchPart::default() });
+        let sub_batch = Box::new(SubBatch { id, attempt: 1, time, steps, ..SubBatch::default() });
         let proposed = Timestamp(30);
         let committed = Some(Timestamp(30));
         let again = [
-            LogEntry::BatchPrepare { proposed, part },
+            LogEntry::BatchPrepare { proposed, sub_batch },
             LogEntry::BatchOutcome { is_awaited: true, proposed, id, committed },
         ];
         after(Planted::Nothing, &[&[record.clone(), prepared(10), commit(20)][..], &again].concat()).bytes()
@@ -413,30 +419,30 @@ fn an_abort_before_the_commit_prevents_it() {
 }
 
 #[test]
-fn a_delayed_part_of_a_finished_batch_is_not_stored_again() {
+fn a_delayed_sub_batch_of_a_finished_batch_is_not_stored_again() {
     let entries = [prepared(10), outcome(30, Some(Timestamp(15))), prepared(40)];
     only_without(Planted::PreparesTooLate, |planted| after(planted, &entries).safe_time() == Timestamp(40));
 }
 
 #[test]
-fn a_snapshot_has_the_part_and_the_items_that_expired_under_its_lock() {
+fn a_snapshot_has_the_sub_batch_and_the_items_that_expired_under_its_lock() {
     let ms = |ms| Timestamp::from_wall_ms(ms).0;
-    let part = |id, time, line| {
+    let sub_batch = |id, time, line| {
         let steps = parse(&words(line)).expect(line).into_step().into_iter().collect();
-        let part = BatchPart { id, attempt: 1, time: Timestamp(time), steps, ..BatchPart::default() };
-        LogEntry::BatchPrepare { proposed: Timestamp(time), part: Box::new(part) }
+        let sub_batch = SubBatch { id, attempt: 1, time: Timestamp(time), steps, ..SubBatch::default() };
+        LogEntry::BatchPrepare { proposed: Timestamp(time), sub_batch: Box::new(sub_batch) }
     };
     let first = BatchId::default();
     let first = BatchId { node: NodeId(1), ..first };
     let entries = [
-        part(first, ms(10), "SET a 1 PX 50"),
+        sub_batch(first, ms(10), "SET a 1 PX 50"),
         LogEntry::BatchOutcome {
             is_awaited: true,
             proposed: Timestamp(ms(12)),
             id: first,
             committed: Some(Timestamp(ms(11))),
         },
-        part(ID, ms(20), "PERSIST a"),
+        sub_batch(ID, ms(20), "PERSIST a"),
         LogEntry::Empty { proposed: Timestamp(ms(100)) },
         outcome(ms(110), Some(Timestamp(ms(21)))),
     ];
@@ -445,7 +451,7 @@ fn a_snapshot_has_the_part_and_the_items_that_expired_under_its_lock() {
 
 /// A leader may change meanwhile, and other keys are written.
 #[test]
-fn until_its_outcome_a_part_holds_the_safe_time_of_its_keys_back() {
+fn until_its_outcome_a_sub_batch_holds_the_safe_time_of_its_keys_back() {
     let entries =
         [prepared(10), LogEntry::Empty { proposed: Timestamp(20) }, outcome(30, Some(Timestamp(15)))];
     only_without(Planted::SafeTimeShowsHalf, |planted| {

@@ -9,7 +9,7 @@ use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
 use proto::limits::{MAX_COPIED_BYTES, MAX_VALUE_BYTES};
-use proto::log::batch::{BatchId, BatchPart, Effect, StagedChunk, StagedValue};
+use proto::log::batch::{BatchId, Effect, StagedChunk, StagedValue, SubBatch};
 use proto::log::entry::LogEntry;
 use proto::ops::{KeyWrite, Write};
 use proto::peer::Message;
@@ -51,7 +51,7 @@ fn rename() -> Request {
 
 fn chunk_of(message: &Message) -> Option<&StagedChunk> {
     let Message::Batch { message, .. } = message else { return None };
-    message.part()?.chunk.as_ref()
+    message.sub_batch()?.chunk.as_ref()
 }
 
 fn is_last_chunk(message: &Message) -> bool {
@@ -256,7 +256,7 @@ fn a_move_that_is_too_slow_ends_at_its_deadline() {
 }
 
 #[test]
-fn chunks_survive_snapshots_and_a_part_that_has_lost_one_is_not_applied() {
+fn chunks_survive_snapshots_and_a_sub_batch_that_has_lost_one_is_not_applied() {
     let proposed = Timestamp(10);
     let key = Bytes::from("a");
     let mut list = List::default();
@@ -267,14 +267,14 @@ fn chunks_survive_snapshots_and_a_part_that_has_lost_one_is_not_applied() {
     let id = BatchId { time: proposed, ..BatchId::default() };
     let write = Write::Key(KeyWrite::Restore { item: encode_item(&key, &Item::string(b"", proposed)), key });
     let effects = vec![Effect { write, cause: None, staged: Some(StagedValue { index: 0, bytes: 1 }) }];
-    let prepare = |part| LogEntry::BatchPrepare { proposed, part: Box::new(BatchPart { id, ..part }) };
-    let mut entries =
-        vec![prepare(BatchPart { attempt: 1, time: proposed, effects, ..BatchPart::default() })];
+    let prepare =
+        |sub_batch| LogEntry::BatchPrepare { proposed, sub_batch: Box::new(SubBatch { id, ..sub_batch }) };
+    let mut entries = vec![prepare(SubBatch { attempt: 1, time: proposed, effects, ..SubBatch::default() })];
     for offset in 0..3 {
         let mut records = BytesMut::new();
         let is_last = encode_chunk(&mut records, &item, offset, 0).is_none();
         let chunk = Some(StagedChunk { records: records.freeze(), is_last });
-        entries.push(prepare(BatchPart { attempt: 2 + offset as u32, chunk, ..BatchPart::default() }));
+        entries.push(prepare(SubBatch { attempt: 2 + offset as u32, chunk, ..SubBatch::default() }));
     }
     entries.push(LogEntry::BatchOutcome { is_awaited: true, proposed, id, committed: Some(proposed) });
     let value_after = |entries: &[LogEntry]| {

@@ -136,7 +136,7 @@ fn a_new_leader_takes_over_the_locks() {
 }
 
 #[test]
-fn a_repeated_part_passes_the_writes_that_wait_for_its_batch() {
+fn a_repeated_sub_batch_passes_the_writes_that_wait_for_its_batch() {
     story(Planted::RepeatWaitsInQueue, |cluster| {
         forward_without_series(cluster);
         cluster.lost = Some(Box::new(|message| is_news(message, A, B)));
@@ -163,7 +163,7 @@ fn the_writes_that_wait_go_before_the_next_batch() {
         let write = cluster.send(A, "INCR a");
         cluster.send_request(CLIENT, transaction(vec![], &BOTH));
         cluster.pass(10);
-        // The outcome arrives after the next part, while the lock is still young.
+        // The outcome arrives after the next sub-batch, while the lock is still young.
         cluster.tampers = Some(Box::new(move |to, message| {
             if to == A
                 && let Some(late) = outcome.take()

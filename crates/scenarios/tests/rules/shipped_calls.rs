@@ -23,7 +23,7 @@ fn the_vote_checks_the_version_of_an_answer() {
     only_without(Planted::ShippedVersionUnchecked, |planted| {
         let (mut cluster, sequencer, list, other) = with_remote_list(planted);
         cluster.lost = Some(Box::new(
-            |message| matches!(message, Message::Batch { message, .. } if message.part().is_some()),
+            |message| matches!(message, Message::Batch { message, .. } if message.sub_batch().is_some()),
         ));
         // The batch's time is ahead of the direct write, which otherwise repeats the run too.
         cluster.ahead_ms[sequencer] = 200;

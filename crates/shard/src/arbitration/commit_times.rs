@@ -1,12 +1,12 @@
-//! The commit times of the batches whose parts a shard has applied.
+//! The commit times of the batches whose sub-batches a shard has applied.
 //!
-//! A client gets its reply at the batch's commit. The shard applies its part at a later entry, the
-//! *outcome*, whose time the versions and histories have. The keys are locked in between, so a weak
-//! write that follows the commit follows all their writes up to the outcome.
+//! A client gets its reply at the batch's commit. The shard applies its sub-batch at a later entry,
+//! the *outcome*, whose time the versions and histories have. The keys are locked in between, so a
+//! weak write that follows the commit follows all their writes up to the outcome.
 //!
 //! A row is dropped once the gc floor has passed it. While an origin is silent, the rows just after
 //! its promise matter, because it has heard of no later batch. So a full table drops those between
-//! them and the newest. A part without a row counts at its outcome.
+//! them and the newest. A sub-batch without a row counts at its outcome.
 
 use super::pairs;
 use imbl::OrdMap;
@@ -35,12 +35,12 @@ impl CommitTimes {
         self.by_outcome.insert(outcome, committed);
     }
 
-    /// The commit time of the part that the entry at this time has applied.
+    /// The commit time of the sub-batch that the entry at this time has applied.
     pub(super) fn get(&self, outcome: Timestamp) -> Option<Timestamp> {
         self.by_outcome.get(&outcome).copied()
     }
 
-    /// The earliest commit time among the parts that were applied in this millisecond.
+    /// The earliest commit time among the sub-batches that were applied in this millisecond.
     pub(super) fn earliest_applied_in(&self, wall_ms: u64) -> Option<Timestamp> {
         let outcomes = Timestamp::from_wall_ms(wall_ms)..Timestamp::from_wall_ms(wall_ms + 1);
         self.by_outcome.range(outcomes).map(|(_, committed)| *committed).min()

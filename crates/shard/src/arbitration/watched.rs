@@ -110,11 +110,12 @@ impl StateMachine {
 }
 
 impl ShardMachine {
-    /// Whether the part that awaits its outcome has a flush, which drops the histories of all keys.
+    /// Whether the sub-batch that awaits its outcome has a flush, which drops the histories of all
+    /// keys.
     pub fn has_prepared_flush(&self) -> bool {
         self.batches
             .prepared()
-            .is_some_and(|held| held.locks.is_whole_shard() && held.part.writes().any(Write::is_flush))
+            .is_some_and(|held| held.locks.is_whole_shard() && held.sub_batch.writes().any(Write::is_flush))
     }
 
     /// Renews the watches of a write that the leader is about to propose.

@@ -1,11 +1,11 @@
 //! The keys that a batch has locked in one shard.
 //!
-//! A shard holds the part of at most one batch, so there is no lock table: the locks are the keys
-//! that the part and its earlier attempts name.
+//! A shard holds the sub-batch of at most one batch, so there is no lock table: the locks are the
+//! keys that the sub-batch and its earlier attempts name.
 
 use crate::arbitration;
 use bytes::Bytes;
-use proto::log::batch::BatchPart;
+use proto::log::batch::SubBatch;
 use proto::ops::{Read, Write, keys_of_read, keys_of_step, keys_of_write};
 use serde::{Deserialize, Serialize};
 
@@ -19,22 +19,23 @@ pub struct KeyLocks {
 }
 
 impl KeyLocks {
-    /// Adds the keys of a part.
-    pub fn add(&mut self, part: &BatchPart) {
-        self.is_whole_shard |= part.locks_shard;
-        // A part often names a key several times in a row, and the first clone of each allocates.
+    /// Adds the keys of a sub-batch.
+    pub fn add(&mut self, sub_batch: &SubBatch) {
+        self.is_whole_shard |= sub_batch.locks_shard;
+        // A sub-batch often names a key several times in a row, and the first clone of each
+        // allocates.
         let mut lock = |key: &Bytes| {
             if self.keys.last() != Some(key) {
                 self.keys.push(key.clone());
             }
         };
-        for key in part.watches.iter().map(|watch| &watch.key).chain(&part.reads) {
+        for key in sub_batch.watches.iter().map(|watch| &watch.key).chain(&sub_batch.reads) {
             lock(key);
         }
-        for key in part.effects.iter().flat_map(|effect| arbitration::keys_of(&effect.write)) {
+        for key in sub_batch.effects.iter().flat_map(|effect| arbitration::keys_of(&effect.write)) {
             lock(key);
         }
-        for key in part.steps.iter().filter_map(keys_of_step).flatten() {
+        for key in sub_batch.steps.iter().filter_map(keys_of_step).flatten() {
             lock(key);
         }
         self.keys.sort_unstable();
@@ -74,13 +75,13 @@ impl KeyLocks {
 
 #[cfg(debug_assertions)]
 impl KeyLocks {
-    pub(super) fn check_invariants(&self, part: &BatchPart) {
+    pub(super) fn check_invariants(&self, sub_batch: &SubBatch) {
         let mut needed = self.clone();
-        needed.add(part);
+        needed.add(sub_batch);
         assert!(
             needed.keys == self.keys,
-            "a part uses a key that is not locked, or the locks are not sorted"
+            "a sub-batch uses a key that is not locked, or the locks are not sorted"
         );
-        assert!(needed.is_whole_shard == self.is_whole_shard, "a part needs a lock of the whole shard");
+        assert!(needed.is_whole_shard == self.is_whole_shard, "a sub-batch needs a lock of the whole shard");
     }
 }

@@ -1,15 +1,15 @@
 //! A shard's side of a batch's two-phase commit (`docs/internals/transactions.md`).
 //!
-//! `BatchPrepare` stores the shard's part and locks its keys (`locks`). The leader then runs the
-//! part on copies and votes (`trial`). `BatchOutcome` applies or drops the part; in the
-//! home shard, `BatchCommit` does. In between, the leader proposes no entry that accesses a locked
-//! key (`group::leader::admission`).
+//! `BatchPrepare` stores the shard's sub-batch and locks its keys (`locks`). The leader then runs
+//! the sub-batch on copies and votes (`trial`). `BatchOutcome` applies or drops the sub-batch; in
+//! the home shard, `BatchCommit` does. In between, the leader proposes no entry that accesses a
+//! locked key (`group::leader::admission`).
 //!
-//! Locked keys still expire, so the part saves the item of a key that is about to. Large values
-//! follow their part in chunks (`staged`).
+//! Locked keys still expire, so the sub-batch saves the item of a key that is about to. Large
+//! values follow their sub-batch in chunks (`staged`).
 //!
-//! Invariants: a shard holds at most one part. It stores no part of a batch up to `decided`, and
-//! the home shard commits no such batch.
+//! Invariants: a shard holds at most one sub-batch. It stores no sub-batch of a batch up to
+//! `decided`, and the home shard commits no such batch.
 
 pub(crate) mod locks;
 mod saved_items;
@@ -25,7 +25,7 @@ use locks::KeyLocks;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::limits::{MAX_BUSY_MS, VALUE_CHUNK_BYTES};
-use proto::log::batch::{BatchCommit, BatchId, BatchPart};
+use proto::log::batch::{BatchCommit, BatchId, SubBatch};
 use proto::peer::sequencer::HOME;
 use proto::request::key_events::KeyEvents;
 use proto::request::outcome::Outcome;
@@ -37,10 +37,10 @@ use storage::state::{Item, ItemRef, ShardState, Value};
 /// A shard's replicated state about batches.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Batches {
-    prepared: Option<Box<PreparedPart>>,
+    prepared: Option<Box<PreparedSubBatch>>,
     /// The greatest ID whose outcome is in the log.
     decided: BatchId,
-    /// The last part that was applied here, and when.
+    /// The last sub-batch that was applied here, and when.
     previous: Option<(BatchId, Timestamp)>,
     /// The millisecond of the last entry at which a key or a field expired. It is zero until the
     /// first entry about a batch, because earlier releases do not have this state.
@@ -50,11 +50,11 @@ pub struct Batches {
     commits: BTreeMap<GroupId, (BatchId, Timestamp)>,
 }
 
-/// A part that waits for its outcome.
+/// A sub-batch that waits for its outcome.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct PreparedPart {
+pub struct PreparedSubBatch {
     /// The newest attempt.
-    pub part: BatchPart,
+    pub sub_batch: SubBatch,
     /// The time of the first attempt's entry.
     pub locked_at: Timestamp,
     pub locks: KeyLocks,
@@ -87,11 +87,11 @@ pub enum BatchStatus {
 /// The result of an entry about a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchProgress {
-    /// The entry stored a part.
+    /// The entry stored a sub-batch.
     Prepared,
-    /// The entry applied this batch's part, which was committed at this time.
+    /// The entry applied this batch's sub-batch, which was committed at this time.
     Applied(BatchId, Timestamp),
-    /// The entry dropped this batch's part.
+    /// The entry dropped this batch's sub-batch.
     Dropped(BatchId),
 }
 
@@ -101,12 +101,12 @@ impl Batches {
         self.expired_ms == 0
     }
 
-    /// The part that waits for its outcome.
-    pub fn prepared(&self) -> Option<&PreparedPart> {
+    /// The sub-batch that waits for its outcome.
+    pub fn prepared(&self) -> Option<&PreparedSubBatch> {
         self.prepared.as_deref()
     }
 
-    /// Adds the staged values of a snapshot to its part. Returns whether they are valid.
+    /// Adds the staged values of a snapshot to its sub-batch. Returns whether they are valid.
     pub(super) fn restore_staged(&mut self, encoded: &[Bytes]) -> bool {
         self.prepared.as_mut().is_none_or(|prepared| prepared.staged.restore(encoded))
     }
@@ -116,17 +116,17 @@ impl Batches {
         self.decided
     }
 
-    /// The last batch whose part was applied here, and when.
+    /// The last batch whose sub-batch was applied here, and when.
     pub fn previous(&self) -> Option<(BatchId, Timestamp)> {
         self.previous
     }
 
-    /// The last batch whose part was applied here.
+    /// The last batch whose sub-batch was applied here.
     pub fn last_applied(&self) -> BatchId {
         self.previous.map(|(id, _)| id).unwrap_or_default()
     }
 
-    /// In the home shard: the status of a batch, for a shard that holds its part.
+    /// In the home shard: the status of a batch, for a shard that holds its sub-batch.
     pub fn status(&self, id: BatchId, shard: GroupId) -> BatchStatus {
         match self.commits.get(&shard) {
             Some((committed, at)) if *committed == id => BatchStatus::Committed(*at),
@@ -142,7 +142,8 @@ impl Batches {
             return;
         }
         self.expired_ms = at.wall_ms();
-        let Some(prepared) = self.prepared.as_mut().filter(|part| is_due(part.next_expiry_ms)) else {
+        let Some(prepared) = self.prepared.as_mut().filter(|sub_batch| is_due(sub_batch.next_expiry_ms))
+        else {
             return;
         };
         for key in prepared.locks.named() {
@@ -161,7 +162,7 @@ impl Batches {
     }
 }
 
-impl PreparedPart {
+impl PreparedSubBatch {
     /// The item that a key had when it was locked.
     pub(crate) fn original<'a>(&'a self, state: &'a ShardState, key: &[u8]) -> Option<ItemRef<'a>> {
         self.saved.get(key).map(Item::view).or_else(|| state.get(key))
@@ -192,41 +193,44 @@ impl ShardMachine {
         })
     }
 
-    /// Stores a part, or replaces or extends an earlier attempt.
-    pub(super) fn prepare_batch(&mut self, at: Timestamp, part: BatchPart) -> Option<BatchProgress> {
+    /// Stores a sub-batch, or replaces or extends an earlier attempt.
+    pub(super) fn prepare_batch(&mut self, at: Timestamp, sub_batch: SubBatch) -> Option<BatchProgress> {
         let is_allowed = match self.batches.prepared() {
-            Some(known) => known.part.id == part.id && known.part.attempt < part.attempt,
-            None => part.id > self.batches.decided || self.arbitration.planted.is(Planted::PreparesTooLate),
+            Some(known) => known.sub_batch.id == sub_batch.id && known.sub_batch.attempt < sub_batch.attempt,
+            None => {
+                sub_batch.id > self.batches.decided || self.arbitration.planted.is(Planted::PreparesTooLate)
+            }
         };
         if !is_allowed || self.two_phase.prepared().is_some() {
-            return None; // no leader proposes such a part
+            return None; // no leader proposes such a sub-batch
         }
-        if let Some(chunk) = &part.chunk {
+        if let Some(chunk) = &sub_batch.chunk {
             reached(Mark::ChunkStaged);
             let prepared = self.batches.prepared.as_mut()?;
-            prepared.staged.add(chunk, part.attempt == prepared.part.attempt + 1);
-            prepared.part.attempt = part.attempt;
+            prepared.staged.add(chunk, sub_batch.attempt == prepared.sub_batch.attempt + 1);
+            prepared.sub_batch.attempt = sub_batch.attempt;
             return Some(BatchProgress::Prepared);
         }
         reached(Mark::BatchPrepared);
         self.batches.begin_use(at);
-        let new = || Box::new(PreparedPart { locked_at: at, ..PreparedPart::default() });
+        let new = || Box::new(PreparedSubBatch { locked_at: at, ..PreparedSubBatch::default() });
         let mut prepared = self.batches.prepared.take().unwrap_or_else(new);
         let earlier = prepared.locks.clone();
-        prepared.locks.add(&part);
-        if self.batches.expired_ms > part.time.wall_ms() {
+        prepared.locks.add(&sub_batch);
+        if self.batches.expired_ms > sub_batch.time.wall_ms() {
             let may_have_expired = |key: &Bytes| {
                 let can_expire =
                     self.state.get(key).is_none_or(|item| matches!(*item.value.open(), Value::Hash(_)));
-                can_expire && (self.state.version_of(key) > part.time || self.state.has_hidden_fields(key))
+                can_expire
+                    && (self.state.version_of(key) > sub_batch.time || self.state.has_hidden_fields(key))
             };
             if prepared.locks.named().iter().any(|key| !earlier.names(key) && may_have_expired(key)) {
                 prepared.earliest_ms = self.batches.expired_ms;
             }
         }
-        prepared.part = part;
+        prepared.sub_batch = sub_batch;
         prepared.staged.discard(self.state.lazy_free());
-        prepared.staged = StagedValues::for_part(&prepared.part);
+        prepared.staged = StagedValues::for_sub_batch(&prepared.sub_batch);
         prepared.notifications = Some(self.notifications);
         prepared.find_next_expiry(&self.state);
         self.batches.prepared = Some(prepared);
@@ -241,8 +245,8 @@ impl ShardMachine {
             return self.finish_batch(at, id, None);
         }
         reached(Mark::BatchCommitted);
-        // Every part is then applied after the commit time, so a version shows whether a reply of
-        // the batch may have missed it.
+        // Every sub-batch is then applied after the commit time, so a version shows whether a reply
+        // of the batch may have missed it.
         let committed = Timestamp(at.0 - 1);
         let planted = self.arbitration.planted;
         if !planted.is(Planted::ForgottenEarly) {
@@ -270,7 +274,7 @@ impl ShardMachine {
         self.finish_batch(at, id, Some(committed))
     }
 
-    /// Records a batch's outcome, and applies or drops its part.
+    /// Records a batch's outcome, and applies or drops its sub-batch.
     pub(super) fn finish_batch(
         &mut self,
         at: Timestamp,
@@ -280,25 +284,26 @@ impl ShardMachine {
         self.batches.begin_use(at);
         self.batches.decided = self.batches.decided.max(id);
         self.keep_saved(id);
-        let mut prepared = self.batches.prepared.take_if(|prepared| prepared.part.id == id)?;
-        // A forced recovery can lose chunks of a committed part. The whole part is lost then.
+        let mut prepared = self.batches.prepared.take_if(|prepared| prepared.sub_batch.id == id)?;
+        // A forced recovery can lose chunks of a committed sub-batch. The whole sub-batch is lost
+        // then.
         let committed = match committed {
-            Some(_) if prepared.staged.are_missing(&prepared.part) => None,
+            Some(_) if prepared.staged.are_missing(&prepared.sub_batch) => None,
             _ => committed,
         };
         if let Some(committed) = committed {
             // The writes are applied without the history, which has them from the trial run.
             let mut history = self.change_history.take();
             if let Some(history) = &mut history {
-                self.record_part(history, &prepared, committed);
+                self.record_sub_batch(history, &prepared, committed);
             }
             let notifications = self.notifications;
             self.notifications = prepared.notifications.unwrap_or(notifications);
-            self.apply_part(at, &prepared);
+            self.apply_sub_batch(at, &prepared);
             self.change_history = history;
             self.notifications = notifications;
             self.batches.previous = Some((id, at));
-            if prepared.part.writes().next().is_some() {
+            if prepared.sub_batch.writes().next().is_some() {
                 self.arbitration.note_batch(at, committed);
                 self.fit_commit_times();
             }
@@ -313,16 +318,16 @@ impl ShardMachine {
 #[cfg(debug_assertions)]
 impl Batches {
     pub(super) fn check_invariants(&self, state: &ShardState) {
-        assert!(self.last_applied() <= self.decided, "a part was applied without its outcome");
+        assert!(self.last_applied() <= self.decided, "a sub-batch was applied without its outcome");
         for (id, _) in self.commits.values() {
             assert!(*id <= self.decided, "a committed batch could commit again");
         }
         let Some(prepared) = self.prepared() else { return };
-        assert!(!self.is_unused(), "a snapshot would omit a prepared part");
+        assert!(!self.is_unused(), "a snapshot would omit a prepared sub-batch");
         assert!(prepared.locked_at <= state.last(), "keys are locked ahead of the log");
-        prepared.locks.check_invariants(&prepared.part);
+        prepared.locks.check_invariants(&prepared.sub_batch);
         for key in prepared.saved.keys() {
-            assert!(prepared.locks.names(key), "a part has saved a key that it has not locked");
+            assert!(prepared.locks.names(key), "a sub-batch has saved a key that it has not locked");
         }
         for key in prepared.locks.named().iter().filter(|key| !prepared.saved.contains_key(*key)) {
             let Some(expiry_ms) = state.get(key).and_then(ItemRef::changes_at_ms) else { continue };

@@ -1,4 +1,4 @@
-//! The snapshot encoding of the items that a part has saved: a sequence of keys, each with its
+//! The snapshot encoding of the items that a sub-batch has saved: a sequence of keys, each with its
 //! encoded item.
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The large values of a part's effects, which arrive in chunks (`sequencer::parts`).
+//! The large values of a sub-batch's effects, which arrive in chunks (`sequencer::sub_batches`).
 //!
 //! Each chunk is decoded when its entry is applied, so the outcome takes constant time.
 //!
@@ -6,12 +6,12 @@
 
 use crate::limits::MAX_TRANSFERRED_BYTES;
 use bytes::Bytes;
-use proto::log::batch::{BatchPart, Effect, StagedChunk};
+use proto::log::batch::{Effect, StagedChunk, SubBatch};
 use proto::ops::{KeyWrite, Write};
 use serde::{Deserialize, Serialize};
 use storage::state::{Item, LazyFree, ShardState, decode_item, decode_logged_chunk, encode_item};
 
-/// The values that have arrived for one part.
+/// The values that have arrived for one sub-batch.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct StagedValues {
     /// Snapshots store them separately (`encode`). Digests and backups do not need them.
@@ -27,14 +27,14 @@ enum Progress {
     #[default]
     Incomplete,
     Complete,
-    /// A chunk was skipped or could not be decoded, so this part cannot commit.
+    /// A chunk was skipped or could not be decoded, so this sub-batch cannot commit.
     Invalid,
 }
 
 impl StagedValues {
-    /// The state before the first chunk of this part.
-    pub(super) fn for_part(part: &BatchPart) -> StagedValues {
-        let values = part.effects.iter().filter_map(|effect| effect.staged);
+    /// The state before the first chunk of this sub-batch.
+    pub(super) fn for_sub_batch(sub_batch: &SubBatch) -> StagedValues {
+        let values = sub_batch.effects.iter().filter_map(|effect| effect.staged);
         let bytes = values.map(|value| value.bytes.min(MAX_TRANSFERRED_BYTES as u64)).sum();
         StagedValues { bytes, ..StagedValues::default() }
     }
@@ -56,10 +56,10 @@ impl StagedValues {
         self.items.get(effect.staged?.index as usize)
     }
 
-    /// Whether this part refers to a value that is missing, by an effect or by an upload.
-    pub(super) fn are_missing(&self, part: &BatchPart) -> bool {
-        part.writes().any(|write| write.as_uploaded().is_some())
-            || part.effects.iter().any(|effect| effect.staged.is_some() && self.get(effect).is_none())
+    /// Whether this sub-batch refers to a value that is missing, by an effect or by an upload.
+    pub(super) fn are_missing(&self, sub_batch: &SubBatch) -> bool {
+        sub_batch.writes().any(|write| write.as_uploaded().is_some())
+            || sub_batch.effects.iter().any(|effect| effect.staged.is_some() && self.get(effect).is_none())
     }
 
     /// Completes an effect whose write was just applied to `state`.

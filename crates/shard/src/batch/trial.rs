@@ -1,4 +1,4 @@
-//! The trial run of a part: it runs on copies of the locked keys, at the batch's time.
+//! The trial run of a sub-batch: it runs on copies of the locked keys, at the batch's time.
 //!
 //! The leader takes the replies for its vote from it. Locked keys do not change, so a later run
 //! gives the same result, on any replica (`trial`).
@@ -7,7 +7,7 @@
 //! like any strong write, for arbitration and keyspace notifications. If the time that has passed
 //! could make a difference, the trial run is repeated, and its result replaces the keys.
 
-use super::PreparedPart;
+use super::PreparedSubBatch;
 use crate::limits::{MAX_BATCH_REPLY_BYTES, MAX_VOTE_REPLY_BYTES};
 use crate::{ShardMachine, arbitration, query};
 use bytes::Bytes;
@@ -17,7 +17,7 @@ use datatypes::footprint::footprint;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
-use proto::log::batch::{Effect, LimitFraction, PartRejection, Vote};
+use proto::log::batch::{Effect, LimitFraction, SubBatchRejection, Vote};
 use proto::log::tentative::Dots;
 use proto::ops::{
     HashRead, KeyRead, KeyWrite, Read, Step, StringWrite, Watch, Write, keys_of_read, keys_of_write,
@@ -32,7 +32,7 @@ use storage::state::{Item, ItemRef, ShardState};
 /// A trial run in progress.
 pub(crate) struct Trial<'a> {
     shard: &'a ShardMachine,
-    prepared: &'a PreparedPart,
+    prepared: &'a PreparedSubBatch,
     /// The locked keys, as the writes so far have left them.
     pub(crate) scratch: ShardState,
     /// The whole shard, once a read has listed or counted keys.
@@ -43,10 +43,10 @@ pub(crate) struct Trial<'a> {
 
 impl<'a> Trial<'a> {
     /// Copies the locked keys.
-    pub(crate) fn new(shard: &'a ShardMachine, prepared: &'a PreparedPart) -> Trial<'a> {
+    pub(crate) fn new(shard: &'a ShardMachine, prepared: &'a PreparedSubBatch) -> Trial<'a> {
         let is_own_time = shard.arbitration.planted.is(Planted::TimePerShard);
         let mut scratch =
-            ShardState::sparse(if is_own_time { prepared.locked_at } else { prepared.part.time });
+            ShardState::sparse(if is_own_time { prepared.locked_at } else { prepared.sub_batch.time });
         scratch.hold_expiry(shard.state.holds_expiry());
         if shard.state.records_births() {
             scratch.record_births();
@@ -132,26 +132,27 @@ fn is_flushed(flush: &Write, key: &[u8]) -> bool {
 }
 
 impl ShardMachine {
-    /// The vote for the part that waits, or the limit that one of its steps exceeds.
+    /// The vote for the sub-batch that waits, or the limit that one of its steps exceeds.
     pub fn vote(
         &self,
         fraction: LimitFraction,
         clock: ExecutionClock,
-    ) -> Option<Result<Vote, PartRejection>> {
+    ) -> Option<Result<Vote, SubBatchRejection>> {
         let prepared = self.batches.prepared()?;
-        let part = &prepared.part;
+        let sub_batch = &prepared.sub_batch;
         let is_live = |item: &ItemRef<'_>| {
-            item.expires_at_ms().is_none_or(|ms| ms > self.state.expired_by_ms(part.time))
+            item.expires_at_ms().is_none_or(|ms| ms > self.state.expired_by_ms(sub_batch.time))
         };
         let version = |key: &Bytes| Some(prepared.original(&self.state, key).filter(is_live)?.version);
-        let changed = (0..).zip(&part.watches).filter(|(_, watch)| self.has_changed(prepared, watch));
+        let changed = (0..).zip(&sub_batch.watches).filter(|(_, watch)| self.has_changed(prepared, watch));
         let mut vote = Vote {
             as_of: self.state.last(),
-            versions: part.reads.iter().map(version).collect(),
+            versions: sub_batch.reads.iter().map(version).collect(),
             changed_watches: changed.map(|(index, _)| index).collect(),
-            is_late: part.time != Timestamp::ZERO && part.time.wall_ms() < self.earliest_ms(prepared),
+            is_late: sub_batch.time != Timestamp::ZERO
+                && sub_batch.time.wall_ms() < self.earliest_ms(prepared),
             previous: self.batches.previous,
-            needs_chunks: prepared.staged.are_missing(part),
+            needs_chunks: prepared.staged.are_missing(sub_batch),
             ..Vote::default()
         };
         for key in prepared.locks.named() {
@@ -160,19 +161,20 @@ impl ShardMachine {
         if prepared.locks.is_whole_shard() {
             vote.dots.join(&self.arbitration.all_dots());
         }
-        if vote.needs_chunks || part.watches.is_empty() && part.steps.iter().all(always_returns_ok) {
-            vote.replies = vec![Reply::OK; part.steps.len()];
-        } else if (!part.steps.is_empty() || !part.effects.is_empty())
+        if vote.needs_chunks || sub_batch.watches.is_empty() && sub_batch.steps.iter().all(always_returns_ok)
+        {
+            vote.replies = vec![Reply::OK; sub_batch.steps.len()];
+        } else if (!sub_batch.steps.is_empty() || !sub_batch.effects.is_empty())
             && let Err(error) = self.run_steps(prepared, fraction, &mut vote, clock)
         {
-            return Some(Err(PartRejection::Aborted(error)));
+            return Some(Err(SubBatchRejection::Aborted(error)));
         }
         Some(Ok(vote))
     }
 
-    /// The earliest time at which the part may run. A key's remaining time to live must not be
+    /// The earliest time at which the sub-batch may run. A key's remaining time to live must not be
     /// counted from before the key was written.
-    fn earliest_ms(&self, prepared: &PreparedPart) -> u64 {
+    fn earliest_ms(&self, prepared: &PreparedSubBatch) -> u64 {
         let written_ms = |step: &Step| match step {
             Step::Read(Read::Key(KeyRead::Ttl { key, .. }) | Read::Hash(HashRead::Ttl { key, .. })) => {
                 let item = prepared.original(&self.state, key)?;
@@ -182,26 +184,26 @@ impl ShardMachine {
             }
             _ => None,
         };
-        prepared.part.steps.iter().filter_map(written_ms).fold(prepared.earliest_ms, u64::max)
+        prepared.sub_batch.steps.iter().filter_map(written_ms).fold(prepared.earliest_ms, u64::max)
     }
 
     fn run_steps(
         &self,
-        prepared: &PreparedPart,
+        prepared: &PreparedSubBatch,
         fraction: LimitFraction,
         vote: &mut Vote,
         clock: ExecutionClock,
     ) -> Result<(), Reply> {
         let batch_bytes = Limit::TransactionReply.of(MAX_BATCH_REPLY_BYTES);
-        let most_bytes = MAX_VOTE_REPLY_BYTES.min(batch_bytes / fraction.parts());
+        let most_bytes = MAX_VOTE_REPLY_BYTES.min(batch_bytes / fraction.sub_batches());
         let is_exact = self.state.has_exact_replies();
         let mut trial = Trial::new(self, prepared);
         let mut bytes = 0;
-        for effect in &prepared.part.effects {
+        for effect in &prepared.sub_batch.effects {
             trial.effect(effect);
         }
-        vote.replies.reserve_exact(prepared.part.steps.len());
-        for step in &prepared.part.steps {
+        vote.replies.reserve_exact(prepared.sub_batch.steps.len());
+        for step in &prepared.sub_batch.steps {
             if is_exact && let Some(error) = aborts::of_dump(&trial.scratch, step) {
                 return Err(error);
             }
@@ -236,16 +238,16 @@ impl ShardMachine {
             version(trial.scratch.get(key)) == version(prepared.original(&self.state, key))
                 || is_changed_only_quietly(&trial.scratch, key)
         };
-        let unwritten = (0..).zip(&prepared.part.watches).filter(|(_, watch)| is_unwritten(&watch.key));
+        let unwritten = (0..).zip(&prepared.sub_batch.watches).filter(|(_, watch)| is_unwritten(&watch.key));
         vote.unwritten_watches = unwritten.map(|(index, _)| index).collect();
         Ok(())
     }
 
     /// Whether a watched key has changed, or has expired by the batch's time.
-    fn has_changed(&self, prepared: &PreparedPart, watch: &Watch) -> bool {
+    fn has_changed(&self, prepared: &PreparedSubBatch, watch: &Watch) -> bool {
         match (prepared.original(&self.state, &watch.key), watch.version) {
             (Some(item), Some(version)) => {
-                let time_ms = self.state.expired_by_ms(prepared.part.time);
+                let time_ms = self.state.expired_by_ms(prepared.sub_batch.time);
                 !item.is_unmodified_since(version) || item.changes_at_ms().is_some_and(|ms| ms <= time_ms)
             }
             (None, None) => {
@@ -257,28 +259,28 @@ impl ShardMachine {
         }
     }
 
-    pub(super) fn apply_part(&mut self, at: Timestamp, prepared: &PreparedPart) {
-        let part = &prepared.part;
+    pub(super) fn apply_sub_batch(&mut self, at: Timestamp, prepared: &PreparedSubBatch) {
+        let sub_batch = &prepared.sub_batch;
         let time_matters =
-            !prepared.saved.is_empty() || part.writes().any(|write| footprint(write).depends_on_time);
+            !prepared.saved.is_empty() || sub_batch.writes().any(|write| footprint(write).depends_on_time);
         let scratch = (time_matters && !self.arbitration.planted.is(Planted::LockedKeyExpires)).then(|| {
             let mut trial = Trial::new(self, prepared);
-            for effect in &part.effects {
+            for effect in &sub_batch.effects {
                 trial.effect(effect);
             }
-            for write in part.steps.iter().filter_map(Step::as_write) {
+            for write in sub_batch.steps.iter().filter_map(Step::as_write) {
                 trial.write(write);
             }
             trial.scratch
         });
-        for effect in &part.effects {
+        for effect in &sub_batch.effects {
             self.apply_effect(at, effect, prepared);
         }
-        if !part.sources.is_empty() {
-            let effects = part.effects.iter().flat_map(|effect| arbitration::keys_of(&effect.write));
-            self.arbitration.inherit(&part.sources, &effects.collect::<Vec<_>>(), &self.state, at);
+        if !sub_batch.sources.is_empty() {
+            let effects = sub_batch.effects.iter().flat_map(|effect| arbitration::keys_of(&effect.write));
+            self.arbitration.inherit(&sub_batch.sources, &effects.collect::<Vec<_>>(), &self.state, at);
         }
-        for step in &part.steps {
+        for step in &sub_batch.steps {
             if let Step::Write(write) = step {
                 self.apply_write(at, write, &mut Dots::default());
             }
@@ -290,7 +292,7 @@ impl ShardMachine {
         }
     }
 
-    fn apply_effect(&mut self, at: Timestamp, effect: &Effect, prepared: &PreparedPart) {
+    fn apply_effect(&mut self, at: Timestamp, effect: &Effect, prepared: &PreparedSubBatch) {
         let Effect { write, cause, .. } = effect;
         self.observing(write, cause.as_deref(), |shard, report| {
             arbitration::apply_strong(&mut shard.state, &mut shard.arbitration, at, write, report);
@@ -351,7 +353,7 @@ impl ShardMachine {
 
     /// Lets the keys that expired under the lock count as changed now. The batch saw them
     /// unexpired, so a read that sees the expiry is ordered after the batch.
-    pub(super) fn date_expiries(&mut self, at: Timestamp, prepared: &PreparedPart) {
+    pub(super) fn date_expiries(&mut self, at: Timestamp, prepared: &PreparedSubBatch) {
         for key in prepared.saved.keys() {
             match self.state.get(key).map(|item| with_version(item, at)) {
                 Some(item) => self.state.put_changed(key, item),
@@ -372,9 +374,9 @@ fn is_small(reply: &Reply) -> bool {
     reply.weight_bytes() <= 256
 }
 
-/// The keys that a part's writes name, each once.
-pub(super) fn written_keys(prepared: &PreparedPart) -> Vec<&Bytes> {
-    let mut keys: Vec<&Bytes> = prepared.part.writes().filter_map(keys_of_write).flatten().collect();
+/// The keys that a sub-batch's writes name, each once.
+pub(super) fn written_keys(prepared: &PreparedSubBatch) -> Vec<&Bytes> {
+    let mut keys: Vec<&Bytes> = prepared.sub_batch.writes().filter_map(keys_of_write).flatten().collect();
     keys.sort_unstable();
     keys.dedup();
     keys

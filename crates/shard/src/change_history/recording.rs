@@ -2,12 +2,12 @@
 //! eviction. Their names are those of keyspace notifications, and are part of the log's semantics.
 //!
 //! The changes of a batch carry its commit time, which is earlier than the entry that applies the
-//! part. No watcher has passed that time, because the locks hold back the safe time.
+//! sub-batch. No watcher has passed that time, because the locks hold back the safe time.
 
 use super::changes::Entry;
 use super::{ChangeHistory, Rules};
 use crate::ShardMachine;
-use crate::batch::PreparedPart;
+use crate::batch::PreparedSubBatch;
 use crate::batch::trial::Trial;
 use crate::legacy::changes::Before;
 use bytes::Bytes;
@@ -84,7 +84,7 @@ impl ChangeHistory {
 
     /// The expiry of a locked key may move to `now`. If it was dropped already, only some replicas
     /// still have it, so the others must not serve a watcher that is between its two times.
-    fn move_dropped_expiries(&mut self, prepared: &PreparedPart, now: Timestamp) {
+    fn move_dropped_expiries(&mut self, prepared: &PreparedSubBatch, now: Timestamp) {
         if self.rules != Rules::Accounts {
             return;
         }
@@ -147,16 +147,16 @@ impl ShardMachine {
         }
     }
 
-    /// Records a committed part, before it is applied. The changes come from a trial run, like the
-    /// replies that the clients have.
+    /// Records a committed sub-batch, before it is applied. The changes come from a trial run, like
+    /// the replies that the clients have.
     ///
     /// A key that has expired under the lock is reported as the batch saw it. If it was absent for
     /// the batch, the expiry precedes the batch. Otherwise it follows, unless the batch has changed
     /// the key: the new item then expires by itself.
-    pub(crate) fn record_part(
+    pub(crate) fn record_sub_batch(
         &self,
         history: &mut ChangeHistory,
-        prepared: &PreparedPart,
+        prepared: &PreparedSubBatch,
         committed: Timestamp,
     ) {
         let now = self.state.last();
@@ -187,34 +187,34 @@ impl ShardMachine {
         }
     }
 
-    /// Returns the keys that the part has changed.
+    /// Returns the keys that the sub-batch has changed.
     fn record_trial(
         &self,
         history: &mut ChangeHistory,
-        prepared: &PreparedPart,
+        prepared: &PreparedSubBatch,
         committed: Timestamp,
     ) -> BTreeSet<Bytes> {
-        let part = &prepared.part;
+        let sub_batch = &prepared.sub_batch;
         let mut changed = BTreeSet::new();
         let is_watched = |write: &Write| {
             keys_of_write(write).is_none_or(|keys| keys.iter().any(|key| history.records(key)))
         };
-        if !part.writes().any(is_watched) {
+        if !sub_batch.writes().any(is_watched) {
             return changed;
         }
         let mut trial = Trial::new(self, prepared);
         // Protocol 13 finds a write by its key's version, which may be the batch's time already.
         if history.rules == Rules::OneQueue {
             for key in prepared.locks.named() {
-                if let Some(item) = trial.scratch.get(key).filter(|item| item.version == part.time) {
+                if let Some(item) = trial.scratch.get(key).filter(|item| item.version == sub_batch.time) {
                     let earlier = Item::new(item.value.to_value(), Timestamp::ZERO, item.expires_at_ms());
                     trial.scratch.put(key, earlier);
                 }
             }
         }
-        let effects = part.effects.iter().map(|effect| (&effect.write, Some(effect)));
+        let effects = sub_batch.effects.iter().map(|effect| (&effect.write, Some(effect)));
         for (write, effect) in
-            effects.chain(part.steps.iter().filter_map(Step::as_write).map(|write| (write, None)))
+            effects.chain(sub_batch.steps.iter().filter_map(Step::as_write).map(|write| (write, None)))
         {
             let before = history.before(&trial.scratch, write);
             let mut report = Report::new(true);
@@ -235,9 +235,9 @@ impl ShardMachine {
 }
 
 /// Whether a change is the expiry of a locked item that was still unexpired at the batch's time.
-fn is_unseen_expiry(prepared: &PreparedPart, change: &StoredChange) -> bool {
+fn is_unseen_expiry(prepared: &PreparedSubBatch, change: &StoredChange) -> bool {
     prepared.saved.get(&change.key).is_some_and(|item| {
         change.at > item.version
-            && item.view().changes_at_ms().is_some_and(|ms| ms > prepared.part.time.wall_ms())
+            && item.view().changes_at_ms().is_some_and(|ms| ms > prepared.sub_batch.time.wall_ms())
     })
 }

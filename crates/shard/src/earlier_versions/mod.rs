@@ -39,7 +39,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 #[derive(Debug)]
 struct EarlierVersion {
     key: Bytes,
-    /// The time of the change. For the part of a batch, this is the batch's commit time.
+    /// The time of the change. For a sub-batch, this is the batch's commit time.
     at: Timestamp,
     /// The item, even if it was overdue.
     item: Option<Item>,

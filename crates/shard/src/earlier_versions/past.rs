@@ -167,7 +167,7 @@ mod tests {
     use crate::arbitration::overlay::OverlayWrite;
     use crate::arbitration::{KeyView, Supply, is_there};
     use proto::ids::NodeId;
-    use proto::log::batch::{BatchId, BatchPart};
+    use proto::log::batch::{BatchId, SubBatch};
     use proto::log::entry::LogEntry;
     use proto::log::tentative::{Dot, Operation, Origin};
     use proto::ops::{HashWrite, Step, Write};
@@ -210,12 +210,12 @@ mod tests {
             };
             let id = BatchId { time: at(ms), node: NodeId(1) };
             let steps = lines.iter().map(step).collect();
-            let part = Box::new(BatchPart { id, attempt: 1, time: at(ms), steps, ..BatchPart::default() });
-            self.0.apply_decoded(Some(&mut LogEntry::BatchPrepare { proposed: at(ms), part }));
+            let sub_batch = Box::new(SubBatch { id, attempt: 1, time: at(ms), steps, ..SubBatch::default() });
+            self.0.apply_decoded(Some(&mut LogEntry::BatchPrepare { proposed: at(ms), sub_batch }));
         }
 
         fn commit(&mut self, commit_ms: u64, outcome_ms: u64) {
-            let id = self.shard().batches.prepared().unwrap().part.id;
+            let id = self.shard().batches.prepared().unwrap().sub_batch.id;
             let proposed = at(outcome_ms);
             let committed = Some(at(commit_ms));
             let mut entry = LogEntry::BatchOutcome { is_awaited: false, proposed, id, committed };

@@ -134,9 +134,9 @@ impl ShardMachine {
             .earlier_versions()
             .and_then(|it| it.newest_key(key))
             .unwrap_or_else(|| Bytes::copy_from_slice(key));
-        let part = self.batches.prepared().filter(|part| part.locks.cover(Some([&key])));
-        let item = part.and_then(|part| part.saved.get(&key).cloned()).or(item);
-        let lock = part.map(|part| (part.locked_at, Timestamp(u64::MAX)));
+        let sub_batch = self.batches.prepared().filter(|sub_batch| sub_batch.locks.cover(Some([&key])));
+        let item = sub_batch.and_then(|sub_batch| sub_batch.saved.get(&key).cloned()).or(item);
+        let lock = sub_batch.map(|sub_batch| (sub_batch.locked_at, Timestamp(u64::MAX)));
         let history = self.arbitration.save(&key);
         let bytes = (VERSION_BYTES + key.len()) as u64;
         EarlierVersion {
@@ -197,10 +197,10 @@ impl ShardMachine {
     /// Before a batch's outcome, keeps the items that have expired under its lock without an
     /// earlier version: they were not swept yet, or the earlier versions began later.
     pub(crate) fn keep_saved(&mut self, id: BatchId) {
-        let part = self.batches.prepared().filter(|it| it.part.id == id && self.saves_versions());
-        let (Some(part), Some(versions)) = (part, self.earlier_versions()) else { return };
+        let sub_batch = self.batches.prepared().filter(|it| it.sub_batch.id == id && self.saves_versions());
+        let (Some(sub_batch), Some(versions)) = (sub_batch, self.earlier_versions()) else { return };
         let keys: Vec<Bytes> =
-            part.saved.keys().filter(|key| !versions.has_under_lock(key)).cloned().collect();
+            sub_batch.saved.keys().filter(|key| !versions.has_under_lock(key)).cloned().collect();
         for key in &keys {
             self.keep_expiring(key, None);
         }
@@ -248,11 +248,11 @@ impl ShardMachine {
         let mut slots: SmallVec<Slot, 1> = taken.iter().map(|earlier| slot_of(&earlier.key)).collect();
         let mut locked = Vec::new();
         // The outcome of a batch also dates the expiries under its lock.
-        if let (Some(part), LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }) =
+        if let (Some(sub_batch), LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }) =
             (self.batches.prepared(), entry)
         {
-            slots.extend(part.saved.keys().map(|key| slot_of(key)));
-            locked.extend(part.locks.named().iter().filter(|key| self.original(key).is_some()).cloned());
+            slots.extend(sub_batch.saved.keys().map(|key| slot_of(key)));
+            locked.extend(sub_batch.locks.named().iter().filter(|key| self.original(key).is_some()).cloned());
         }
         let deletions = slots.into_iter().map(|slot| (slot, self.state.newest_deletion(slot))).collect();
         Some(Before { versions: taken, deletions, locked, moves_base: false })

@@ -1,6 +1,6 @@
 //! Relates the versions that batches have written to their commit times.
 //!
-//! A shard applies its part of a batch after the commit, and the keys get that later time as their
+//! A shard applies its sub-batch after the commit, and the keys get that later time as their
 //! version. They are locked in between, so in the cluster's total order the write is at the commit
 //! time, which is what its client gets. The history checkers order writes by version, so `adjust`
 //! replaces such versions by the commit time.
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 struct Shard {
     applied: (LogIndex, u32),
     last: Timestamp,
-    /// The time of the part that waits for its outcome, and the strings that it writes.
+    /// The time of the sub-batch that waits for its outcome, and the strings that it writes.
     prepared: (Timestamp, Vec<Bytes>),
 }
 
@@ -64,9 +64,9 @@ impl CommitTimes {
         shard.applied = entry.place();
         shard.last = decoded.as_ref().map_or(Timestamp::ZERO, LogEntry::proposed).max(shard.last.next());
         let committed = match decoded {
-            Some(LogEntry::BatchPrepare { part, .. }) if entry.fresh && part.chunk.is_none() => {
-                let since = if part.attempt == 1 { shard.last } else { shard.prepared.0 };
-                shard.prepared = (since, part.writes().filter_map(string_key).collect());
+            Some(LogEntry::BatchPrepare { sub_batch, .. }) if entry.fresh && sub_batch.chunk.is_none() => {
+                let since = if sub_batch.attempt == 1 { shard.last } else { shard.prepared.0 };
+                shard.prepared = (since, sub_batch.writes().filter_map(string_key).collect());
                 return;
             }
             Some(LogEntry::BatchCommit { .. }) => {
@@ -122,20 +122,21 @@ mod tests {
     use super::super::contents::Contents;
     use super::*;
     use proto::ids::{ShardId, Term};
-    use proto::log::batch::{BatchId, BatchPart, StagedChunk};
+    use proto::log::batch::{BatchId, StagedChunk, SubBatch};
     use proto::ops::{End, ListWrite, Step};
 
     const COMMITTED: Timestamp = Timestamp(25);
     const APPLIED: Timestamp = Timestamp(30);
 
-    /// The entries of a part with this write, of a chunk of its large values, and of its outcome.
-    fn part_with_chunk(write: Write) -> Vec<AppliedEntry> {
-        let part = BatchPart { attempt: 1, steps: vec![Step::Write(write)], ..BatchPart::default() };
+    /// The entries of a sub-batch with this write, of a chunk of its large values, and of its
+    /// outcome.
+    fn sub_batch_with_chunk(write: Write) -> Vec<AppliedEntry> {
+        let sub_batch = SubBatch { attempt: 1, steps: vec![Step::Write(write)], ..SubBatch::default() };
         let chunk = Some(StagedChunk { records: Bytes::new(), is_last: true });
-        let chunk = BatchPart { attempt: 2, chunk, ..BatchPart::default() };
+        let chunk = SubBatch { attempt: 2, chunk, ..SubBatch::default() };
         let entries = [
-            LogEntry::BatchPrepare { proposed: Timestamp(10), part: Box::new(part) },
-            LogEntry::BatchPrepare { proposed: Timestamp(20), part: Box::new(chunk) },
+            LogEntry::BatchPrepare { proposed: Timestamp(10), sub_batch: Box::new(sub_batch) },
+            LogEntry::BatchPrepare { proposed: Timestamp(20), sub_batch: Box::new(chunk) },
             LogEntry::BatchOutcome {
                 is_awaited: false,
                 proposed: APPLIED,
@@ -157,23 +158,23 @@ mod tests {
     }
 
     #[test]
-    fn a_write_in_a_part_with_chunks_is_ordered_at_its_commit_time() {
+    fn a_write_in_a_sub_batch_with_chunks_is_ordered_at_its_commit_time() {
         let mut times = CommitTimes::default();
         let write = Write::String(StringWrite::IncrBy { key: "k".into(), delta: 1 });
-        for entry in &part_with_chunk(write) {
+        for entry in &sub_batch_with_chunk(write) {
             times.applied(entry);
         }
         assert_eq!(times.position("k", APPLIED.0, false), COMMITTED.0);
     }
 
     #[test]
-    fn a_push_in_a_part_with_chunks_counts_for_the_contents() {
+    fn a_push_in_a_sub_batch_with_chunks_counts_for_the_contents() {
         let mut contents = Contents::default();
         let key = Bytes::from("list");
         let value = Bytes::from("element");
         let values = vec![value.clone()];
         let push = ListWrite::Push { key: key.clone(), values, end: End::Left, only_if_present: false };
-        for entry in &part_with_chunk(Write::List(push)) {
+        for entry in &sub_batch_with_chunk(Write::List(push)) {
             contents.applied(entry);
         }
         contents.acknowledged(&[(key, value)]).unwrap();

@@ -124,8 +124,10 @@ impl Contents {
                     _ => {}
                 }
             }
-            (Some(LogEntry::BatchPrepare { part, .. }), _) if entry.fresh && part.chunk.is_none() => {
-                shard.prepared = part.writes().cloned().collect()
+            (Some(LogEntry::BatchPrepare { sub_batch, .. }), _)
+                if entry.fresh && sub_batch.chunk.is_none() =>
+            {
+                shard.prepared = sub_batch.writes().cloned().collect()
             }
             (Some(LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }), _) if entry.fresh => {
                 shard.outcomes.insert(entry.index);

@@ -128,8 +128,8 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Write { action: EntryAction::Prepare(_) | EntryAction::Commit(_), .. }
         | LogEntry::Decided { .. }
         | LogEntry::Finished { .. } => None,
-        LogEntry::BatchPrepare { part, .. } => {
-            Some(format!("prepares {}", part.writes().map(write).collect::<Vec<_>>().join(", ")))
+        LogEntry::BatchPrepare { sub_batch, .. } => {
+            Some(format!("prepares {}", sub_batch.writes().map(write).collect::<Vec<_>>().join(", ")))
         }
         LogEntry::BatchCommit { .. } => Some("commits a batch".to_owned()),
         LogEntry::RecordChanges { scope, .. } => Some(format!("records the changes of {scope:?}")),

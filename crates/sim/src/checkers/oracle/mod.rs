@@ -67,11 +67,11 @@ struct Shard {
     ids: UsedIds,
     /// When the weak write with each request ID was resolved.
     first_attempts: BTreeMap<ClientRequestId, Timestamp>,
-    /// The writes of the part that awaits its outcome.
+    /// The writes of the sub-batch that awaits its outcome.
     prepared: Vec<Write>,
     /// The flushes, each with its entry's time and its commit time.
     flushes: Vec<(Option<Database>, Timestamp, Timestamp)>,
-    /// How many parts of batches it has applied, and the fewest commit times that it had room for.
+    /// How many sub-batches it has applied, and the fewest commit times that it had room for.
     batches: u64,
     commit_time_room: Option<u64>,
 }
@@ -199,8 +199,8 @@ impl Shard {
                     _ => {}
                 }
             }
-            (LogEntry::BatchPrepare { part, .. }, _) if entry.fresh && part.chunk.is_none() => {
-                self.prepared = part.writes().cloned().collect()
+            (LogEntry::BatchPrepare { sub_batch, .. }, _) if entry.fresh && sub_batch.chunk.is_none() => {
+                self.prepared = sub_batch.writes().cloned().collect()
             }
             (LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }, _) if entry.fresh => {
                 let writes = std::mem::take(&mut self.prepared);

@@ -1,7 +1,7 @@
-//! Splits a run of a batch into one part for each shard, and sends the parts.
+//! Splits a run of a batch into one sub-batch for each shard, and sends the sub-batches.
 //!
-//! A shard gets a new part only if it differs from the one that the shard has. So a batch that runs
-//! again on corrected copies, with the same writes, needs no further round.
+//! A shard gets a new sub-batch only if it differs from the one that the shard has. So a batch that
+//! runs again on corrected copies, with the same writes, needs no further round.
 
 use crate::batch::Batch;
 use crate::queue::Queued;
@@ -13,7 +13,7 @@ use maps::SmallMap;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId, Term};
-use proto::log::batch::{BatchPart, Effect, LimitFraction, PartRejection, StagedChunk, StagedValue, Vote};
+use proto::log::batch::{Effect, LimitFraction, StagedChunk, StagedValue, SubBatch, SubBatchRejection, Vote};
 use proto::ops::{KeyWrite, Step, Write, keys_of_step};
 use proto::peer::sequencer::{BatchMessage, CrossShardRequest};
 use proto::time::Mono;
@@ -26,31 +26,31 @@ use worker::network::{MIN_REQUEST_TIMEOUT, ResendTimer};
 
 /// From this round on, a batch locks whole shards, so that no key it may still need can change.
 const WHOLE_SHARDS_FROM_ROUND: u32 = 3;
-/// From this size on, the transfer of a part may take much longer than a round trip.
-const LARGE_PART_BYTES: usize = 20_000;
-/// The rate that is allowed for such a part: five copies of it, to the leader and from there to
-/// four followers, on one link of 20 Mbit/s.
-const LARGE_PART_BYTES_PER_MS: usize = 500;
+/// From this size on, the transfer of a sub-batch may take much longer than a round trip.
+const LARGE_SUB_BATCH_BYTES: usize = 20_000;
+/// The rate that is allowed for such a sub-batch: five copies of it, to the leader and from there
+/// to four followers, on one link of 20 Mbit/s.
+const LARGE_SUB_BATCH_BYTES_PER_MS: usize = 500;
 const MAX_TRANSFER_TIME: Duration = Duration::from_secs(10);
 
 /// A shard that takes part in a batch.
 #[derive(Debug, Default)]
 pub(crate) struct Participant {
-    /// The newest part that it was sent.
-    pub(crate) part: BatchPart,
+    /// The newest sub-batch that it was sent.
+    pub(crate) sub_batch: SubBatch,
     /// The index of the request of each watch.
     pub(crate) watchers: Vec<usize>,
-    /// The large values of that part.
+    /// The large values of that sub-batch.
     upload: Upload,
-    /// Its reply to that part.
-    pub(crate) reply: Option<Result<Box<Vote>, PartRejection>>,
+    /// Its reply to that sub-batch.
+    pub(crate) reply: Option<Result<Box<Vote>, SubBatchRejection>>,
     /// A fraction that it gets because an equal one was too small.
     pub(crate) granted_fraction: Option<LimitFraction>,
-    /// The leader that got the part last.
+    /// The leader that got the sub-batch last.
     sent_to: Option<(Term, NodeId)>,
-    /// When a large part was sent. Another copy waits until that one has left the link.
+    /// When a large sub-batch was sent. Another copy waits until that one has left the link.
     large_sent_at: Option<Mono>,
-    /// The time that is allowed for the transfer of the last part; zero unless it is large.
+    /// The time that is allowed for the transfer of the last sub-batch; zero unless it is large.
     transfer_time: Duration,
     timer: ResendTimer,
 }
@@ -60,20 +60,23 @@ impl Participant {
         self.reply.is_some()
     }
 
-    /// Its vote, if it has logged the part.
+    /// Its vote, if it has logged the sub-batch.
     pub(crate) fn vote(&self) -> Option<&Vote> {
         self.reply.as_ref()?.as_deref().ok()
     }
 
     /// The version in its vote for a key that programs have read, which stays locked.
     pub(crate) fn voted_version(&self, key: &Bytes) -> Option<Option<Timestamp>> {
-        self.vote()?.versions.get(self.part.reads.binary_search(key).ok()?).copied()
+        self.vote()?.versions.get(self.sub_batch.reads.binary_search(key).ok()?).copied()
     }
 
-    /// Whether it needs no new attempt for this part. Values that it has staged may differ.
-    fn has(&self, part: &BatchPart) -> bool {
-        let gets_more_room = self.is_truncated() && part.fraction.exceeds(self.part.fraction);
-        self.vote().is_some() && !gets_more_room && !self.upload.has_begun() && suffices(&self.part, part)
+    /// Whether it needs no new attempt for this sub-batch. Values that it has staged may differ.
+    fn has(&self, sub_batch: &SubBatch) -> bool {
+        let gets_more_room = self.is_truncated() && sub_batch.fraction.exceeds(self.sub_batch.fraction);
+        self.vote().is_some()
+            && !gets_more_room
+            && !self.upload.has_begun()
+            && suffices(&self.sub_batch, sub_batch)
     }
 
     pub(crate) fn needs_chunks(&self) -> bool {
@@ -85,18 +88,19 @@ impl Participant {
         self.needs_chunks() && self.upload.is_finished()
     }
 
-    /// Keeps the part from being sent again for now, because its vote is on its way.
+    /// Keeps the sub-batch from being sent again for now, because its vote is on its way.
     pub(crate) fn expect_vote(&mut self, now: Mono) {
         self.timer.start(now, MIN_REQUEST_TIMEOUT);
     }
 
     /// Records a reply. Returns whether it was missing.
-    pub(crate) fn voted(&mut self, attempt: u32, reply: Result<Box<Vote>, PartRejection>) -> bool {
+    pub(crate) fn voted(&mut self, attempt: u32, reply: Result<Box<Vote>, SubBatchRejection>) -> bool {
         let fits = |vote: &Vote| {
-            (vote.versions.len(), vote.replies.len()) == (self.part.reads.len(), self.part.steps.len())
+            (vote.versions.len(), vote.replies.len())
+                == (self.sub_batch.reads.len(), self.sub_batch.steps.len())
         };
         let is_news =
-            attempt == self.part.attempt && !self.has_replied() && reply.as_deref().map_or(true, fits);
+            attempt == self.sub_batch.attempt && !self.has_replied() && reply.as_deref().map_or(true, fits);
         if is_news {
             self.reply = Some(reply);
         }
@@ -104,22 +108,22 @@ impl Participant {
     }
 
     fn send(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) {
-        let part = match self.upload.chunk.clone() {
-            None => self.part.clone(),
-            chunk => BatchPart {
-                id: self.part.id,
-                attempt: self.part.attempt,
+        let sub_batch = match self.upload.chunk.clone() {
+            None => self.sub_batch.clone(),
+            chunk => SubBatch {
+                id: self.sub_batch.id,
+                attempt: self.sub_batch.attempt,
                 chunk,
-                fraction: self.part.fraction,
-                ..BatchPart::default()
+                fraction: self.sub_batch.fraction,
+                ..SubBatch::default()
             },
         };
         let leader = ctx.routing.group_leader(group);
         let now = ctx.now.mono;
-        let bytes = part.weight_bytes();
-        self.large_sent_at = (bytes >= LARGE_PART_BYTES).then_some(now);
+        let bytes = sub_batch.weight_bytes();
+        self.large_sent_at = (bytes >= LARGE_SUB_BATCH_BYTES).then_some(now);
         self.transfer_time = self.large_sent_at.map_or(Duration::ZERO, |_| {
-            Duration::from_millis((bytes / LARGE_PART_BYTES_PER_MS) as u64).min(MAX_TRANSFER_TIME)
+            Duration::from_millis((bytes / LARGE_SUB_BATCH_BYTES_PER_MS) as u64).min(MAX_TRANSFER_TIME)
         });
         let timeout =
             ctx.outbox.round_trips().commit_timeout(leader.unwrap_or_default().1) + self.transfer_time;
@@ -127,69 +131,70 @@ impl Participant {
             before if before == leader && before.is_some() => self.timer.back_off(now, timeout),
             _ => self.timer.start(now, timeout),
         }
-        ctx.send_to_leader(group, BatchMessage::prepare(Box::new(part)));
+        ctx.send_to_leader(group, BatchMessage::prepare(Box::new(sub_batch)));
     }
 }
 
-/// A part before it is compared with the one that its shard has.
+/// A sub-batch before it is compared with the one that its shard has.
 #[derive(Default)]
 struct Draft {
-    part: BatchPart,
+    sub_batch: SubBatch,
     watchers: Vec<usize>,
     upload: Upload,
 }
 
 impl Batch {
-    /// Sends the parts of the last run to the shards that do not have them.
-    pub(crate) fn send_parts(&mut self, ctx: &mut SequencerContext<'_>) {
-        let mut drafts = self.draft_parts(ctx);
+    /// Sends the sub-batches of the last run to the shards that do not have them.
+    pub(crate) fn send_sub_batches(&mut self, ctx: &mut SequencerContext<'_>) {
+        let mut drafts = self.draft_sub_batches(ctx);
         let is_known = |group: &GroupId, draft: &Draft| {
-            self.participants.get(group).is_some_and(|known| known.has(&draft.part))
+            self.participants.get(group).is_some_and(|known| known.has(&draft.sub_batch))
         };
         if drafts.iter().all(|(group, draft)| is_known(group, draft)) {
-            return self.keep_parts(drafts);
+            return self.keep_sub_batches(drafts);
         }
         self.rounds += u32::from(!self.run.needs_locks);
         self.checks = 0;
         if self.rounds >= WHOLE_SHARDS_FROM_ROUND {
             for draft in drafts.values_mut() {
-                draft.part.locks_shard = true;
+                draft.sub_batch.locks_shard = true;
             }
         }
-        for (group, Draft { mut part, watchers, upload }) in drafts {
-            part.may_pass_memory_limit =
+        for (group, Draft { mut sub_batch, watchers, upload }) in drafts {
+            sub_batch.may_pass_memory_limit =
                 self.full_shards.contains(&group) && self.growers(group, false, ctx).is_empty();
             let known = self.participants.entry(group).or_default();
-            let has_it = known.has(&part);
+            let has_it = known.has(&sub_batch);
             known.watchers = watchers;
             known.upload = upload;
             if has_it {
                 continue;
             }
-            if known.part.attempt > 0 {
+            if known.sub_batch.attempt > 0 {
                 reached(Mark::BatchPreparedAgain);
             }
-            if part.locks_shard {
+            if sub_batch.locks_shard {
                 reached(Mark::BatchLocksShards);
             }
-            part.id = self.id;
-            part.attempt = known.part.attempt + 1;
-            part.locks_shard |= known.part.locks_shard;
-            let old = std::mem::replace(&mut known.part, part);
+            sub_batch.id = self.id;
+            sub_batch.attempt = known.sub_batch.attempt + 1;
+            sub_batch.locks_shard |= known.sub_batch.locks_shard;
+            let old = std::mem::replace(&mut known.sub_batch, sub_batch);
             // An old vote that asks for another attempt would otherwise do so without end.
             let may_count = ctx.config.planted.is(Planted::OldVoteCounts)
                 && old.attempt <= 8
-                && (old.reads.len(), old.steps.len()) == (known.part.reads.len(), known.part.steps.len());
+                && (old.reads.len(), old.steps.len())
+                    == (known.sub_batch.reads.len(), known.sub_batch.steps.len());
             known.reply.take_if(|_| !may_count);
             known.sent_to = None;
             known.send(group, ctx);
         }
     }
 
-    /// Keeps the participants' parts, but takes their watchers and uploads from the drafts. The
-    /// same watches may now belong to requests at other indexes, and the same placeholders may
+    /// Keeps the participants' sub-batches, but takes their watchers and uploads from the drafts.
+    /// The same watches may now belong to requests at other indexes, and the same placeholders may
     /// stand for other values.
-    fn keep_parts(&mut self, drafts: SmallMap<GroupId, Draft>) {
+    fn keep_sub_batches(&mut self, drafts: SmallMap<GroupId, Draft>) {
         for (participant, draft) in self.participants.values_mut().zip(drafts.into_values()) {
             participant.watchers = draft.watchers;
             participant.upload = draft.upload;
@@ -214,7 +219,7 @@ impl Batch {
             }
             let Some(bytes) = known.upload.advance(ctx.config.value_chunk_bytes) else { return false };
             self.transferred_bytes += bytes;
-            known.part.attempt += 1;
+            known.sub_batch.attempt += 1;
             known.reply = None;
             known.sent_to = None;
             known.send(group, ctx);
@@ -223,14 +228,14 @@ impl Batch {
         true
     }
 
-    /// The time that is allowed for the transfer of the parts that have no vote yet.
+    /// The time that is allowed for the transfer of the sub-batches that have no vote yet.
     pub(crate) fn transfer_time(&self) -> Duration {
         let waiting = self.participants.values().filter(|known| !known.has_replied());
         waiting.map(|known| known.transfer_time).sum::<Duration>().min(MAX_TRANSFER_TIME)
     }
 
-    /// Sends the parts again whose vote is overdue, or whose shard has a new leader.
-    pub(crate) fn resend_parts(&mut self, ctx: &mut SequencerContext<'_>) {
+    /// Sends the sub-batches again whose vote is overdue, or whose shard has a new leader.
+    pub(crate) fn resend_sub_batches(&mut self, ctx: &mut SequencerContext<'_>) {
         for (&group, participant) in self.participants.iter_mut().filter(|(_, known)| !known.has_replied()) {
             let on_link = participant.sent_to.zip(participant.large_sent_at);
             let has_left = on_link.is_none_or(|((_, leader), at)| ctx.outbox.has_delivered(leader, at));
@@ -242,14 +247,14 @@ impl Batch {
         }
     }
 
-    /// One part for each shard that the last run needs or that has an earlier part. Also determines
-    /// which requests are executed.
-    fn draft_parts(&mut self, ctx: &SequencerContext<'_>) -> SmallMap<GroupId, Draft> {
+    /// One sub-batch for each shard that the last run needs or that has an earlier sub-batch. Also
+    /// determines which requests are executed.
+    fn draft_sub_batches(&mut self, ctx: &SequencerContext<'_>) -> SmallMap<GroupId, Draft> {
         let mut drafts: SmallMap<GroupId, Draft> =
             self.participants.keys().map(|group| (*group, Draft::default())).collect();
         if self.needs_all_shards {
             for group in shards(ctx.routing) {
-                drafts.entry(group).or_default().part.locks_shard = true;
+                drafts.entry(group).or_default().sub_batch.locks_shard = true;
             }
         } else {
             self.draft_reads(&mut drafts);
@@ -265,7 +270,7 @@ impl Batch {
         for (index, queued) in self.requests.iter().enumerate().filter(takes_part) {
             for watch in queued.request.watches() {
                 let draft = drafts.entry(group_of(ctx.routing, &watch.key)).or_default();
-                draft.part.watches.push(watch.clone());
+                draft.sub_batch.watches.push(watch.clone());
                 draft.watchers.push(index);
             }
             let CrossShardRequest::Steps { watches, steps } = &queued.request else { continue };
@@ -274,57 +279,59 @@ impl Batch {
             }
             self.executed[index] = true;
             for (group, step) in steps.iter().filter(|(_, step)| !matches!(step, Step::Publish(_))) {
-                let part = &mut drafts.entry(*group).or_default().part;
-                part.locks_shard |= keys_of_step(step).is_none();
-                part.steps.push(step.clone());
+                let sub_batch = &mut drafts.entry(*group).or_default().sub_batch;
+                sub_batch.locks_shard |= keys_of_step(step).is_none();
+                sub_batch.steps.push(step.clone());
                 if let Step::Write(write) = step {
                     self.run.watched.note(write);
                 }
             }
         }
-        for Draft { part, .. } in drafts.values_mut() {
-            let is_empty = part.reads.is_empty()
-                && part.watches.is_empty()
-                && part.effects.is_empty()
-                && part.steps.is_empty();
-            part.time = if is_empty { Timestamp::ZERO } else { self.time };
-            if !part.effects.is_empty() {
-                part.sources = self.sources.clone();
+        for Draft { sub_batch, .. } in drafts.values_mut() {
+            let is_empty = sub_batch.reads.is_empty()
+                && sub_batch.watches.is_empty()
+                && sub_batch.effects.is_empty()
+                && sub_batch.steps.is_empty();
+            sub_batch.time = if is_empty { Timestamp::ZERO } else { self.time };
+            if !sub_batch.effects.is_empty() {
+                sub_batch.sources = self.sources.clone();
             }
         }
         self.draft_fractions(&mut drafts);
         drafts
     }
 
-    /// Divides the limits among the parts that have steps.
+    /// Divides the limits among the sub-batches that have steps.
     fn draft_fractions(&self, drafts: &mut SmallMap<GroupId, Draft>) {
-        let parts = drafts.values().filter(|draft| !draft.part.steps.is_empty()).count();
-        for (group, draft) in drafts.iter_mut().filter(|(_, draft)| !draft.part.steps.is_empty()) {
+        let sub_batches = drafts.values().filter(|draft| !draft.sub_batch.steps.is_empty()).count();
+        for (group, draft) in drafts.iter_mut().filter(|(_, draft)| !draft.sub_batch.steps.is_empty()) {
             let known = self.participants.get(group);
-            draft.part.fraction =
-                known.map_or(LimitFraction::one_of(parts), |known| known.fraction_among(parts));
+            draft.sub_batch.fraction =
+                known.map_or(LimitFraction::one_of(sub_batches), |known| known.fraction_among(sub_batches));
         }
     }
 
-    /// Adds the keys that the last run has read, and those of earlier parts, in ascending order.
+    /// Adds the keys that the last run has read, and those of earlier sub-batches, in ascending
+    /// order.
     fn draft_reads(&self, drafts: &mut SmallMap<GroupId, Draft>) {
         for (key, known) in self.copies.keys.iter().filter(|(_, known)| known.used_in == self.run.number) {
-            drafts.entry(known.group).or_default().part.reads.push(key.clone());
+            drafts.entry(known.group).or_default().sub_batch.reads.push(key.clone());
         }
         for (group, key) in &self.run.shipped {
-            drafts.entry(*group).or_default().part.reads.extend(key.clone());
+            drafts.entry(*group).or_default().sub_batch.reads.extend(key.clone());
         }
-        for (group, Draft { part, .. }) in drafts {
-            part.reads
-                .extend(self.participants.get(group).into_iter().flat_map(|it| &it.part.reads).cloned());
-            part.reads.sort_unstable();
-            part.reads.dedup();
+        for (group, Draft { sub_batch, .. }) in drafts {
+            sub_batch
+                .reads
+                .extend(self.participants.get(group).into_iter().flat_map(|it| &it.sub_batch.reads).cloned());
+            sub_batch.reads.sort_unstable();
+            sub_batch.reads.dedup();
         }
     }
 }
 
-/// Whether a shard that has logged `known` needs no new part for `needed`.
-fn suffices(known: &BatchPart, needed: &BatchPart) -> bool {
+/// Whether a shard that has logged `known` needs no new sub-batch for `needed`.
+fn suffices(known: &SubBatch, needed: &SubBatch) -> bool {
     (known.locks_shard || !needed.locks_shard)
         && (known.time, &known.sources) == (needed.time, &needed.sources)
         && (&known.reads, &known.watches) == (&needed.reads, &needed.watches)
@@ -335,8 +342,8 @@ fn shards(routing: &Routing) -> impl Iterator<Item = GroupId> {
     routing.map().shards.iter().map(|placement| placement.shard.group())
 }
 
-/// Adds an effect to the part of its shard. A flush goes to the shards of its databases, and spares
-/// stored scripts.
+/// Adds an effect to the sub-batch of its shard. A flush goes to the shards of its databases, and
+/// spares stored scripts.
 fn add_effect(
     drafts: &mut SmallMap<GroupId, Draft>,
     write: &Write,
@@ -347,11 +354,11 @@ fn add_effect(
         let draft = drafts.entry(group_of(routing, key)).or_default();
         let staged = cause.and_then(|cause| cause.large_item.as_ref()).map(|item| draft.upload.add(item));
         let cause = cause.map(|cause| cause.command.clone());
-        return draft.part.effects.push(Effect { write: write.clone(), cause, staged });
+        return draft.sub_batch.effects.push(Effect { write: write.clone(), cause, staged });
     }
     let mut flush = |group: GroupId, database: Database| {
         let write = Write::Key(KeyWrite::FlushDatabase { database });
-        drafts.entry(group).or_default().part.effects.push(Effect { write, cause: None, staged: None });
+        drafts.entry(group).or_default().sub_batch.effects.push(Effect { write, cause: None, staged: None });
     };
     if let Write::Key(KeyWrite::FlushDatabase { database }) = *write
         && let Some(slot) = database.slot()
@@ -370,10 +377,10 @@ fn add_effect(
     }
 }
 
-/// Splits the large values of a part into chunks. `shard::batch::staged` is the other side.
+/// Splits the large values of a sub-batch into chunks. `shard::batch::staged` is the other side.
 ///
 /// The upload begins once the votes have confirmed the run, so a stale copy is never sent. Each
-/// chunk is a further attempt of the part, and follows the vote for the one before.
+/// chunk is a further attempt of the sub-batch, and follows the vote for the one before.
 #[derive(Debug, Default)]
 pub(crate) struct Upload {
     items: Vec<Item>,
