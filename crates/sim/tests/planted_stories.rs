@@ -53,7 +53,7 @@ macro_rules! caught {
                 Planted::ReadDoesNotJoinDots,
                 Planted::OutboxGoesWithReplica,
                 Planted::OnlyBeginnerLeavesJoint,
-                // `crates/shard/tests/arbitration.rs` catches these two.
+                // `crates/shard/tests/arbitration/planted_bugs.rs` catches these two.
                 Planted::PredecessorNotChecked,
                 Planted::FloorNotEnforced,
                 // Scenarios catch the rest. `listed_origins.rs` and `quarantine.rs`:

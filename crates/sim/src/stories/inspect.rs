@@ -167,9 +167,9 @@ impl Cluster {
         if group.mark.is_some() {
             printed += "a snapshot replaces the first entries\n";
         }
-        let stored = group.entries.iter();
+        let logged = group.entries.iter();
         for (entry, decoded) in
-            stored.flat_map(|entry| compound_entry::entries(&entry.data).map(move |decoded| (entry, decoded)))
+            logged.flat_map(|entry| compound_entry::entries(&entry.data).map(move |decoded| (entry, decoded)))
         {
             let Some(description) = decoded.as_ref().and_then(output::entry) else { continue };
             let fate = if entry.index <= decided { "" } else { ", uncommitted" };
