@@ -7,6 +7,7 @@ use crate::rules::{only_without, reply_of};
 use instruments::Planted;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::limits::MAX_BUSY_MS;
+use proto::log::entry::EntryAction;
 use proto::peer::{ConsensusKind, Message};
 use proto::request::command::Request;
 use proto::request::error::ErrorKind;
@@ -235,7 +236,7 @@ fn a_script_that_has_seen_two_leaders_die_is_not_sent_to_a_third() {
     let reached = Rc::new(Cell::new(None));
     let seen = reached.clone();
     cluster.tampers = Some(Box::new(move |to, message| {
-        if matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.action, proto::log::entry::EntryAction::Run(_)))
+        if matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.action, EntryAction::Run(_)))
         {
             seen.set(Some(to));
         }

@@ -18,6 +18,7 @@ use proto::peer::Message;
 use proto::peer::frame::Frame;
 use proto::request::conflict_record::Loss;
 use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
 use proto::request::outcome::State;
 use proto::values::reply::Reply;
 use proto::values::slots::slot_of;
@@ -336,9 +337,7 @@ fn a_write_that_a_replica_may_have_accepted_does_not_become_a_hint() {
     link(&mut cluster, false);
     cluster.until("it is answered", |cluster| cluster.answers.contains_key(&(CUSTODIAN, request)));
     let outcome = cluster.answers.remove(&(CUSTODIAN, request)).expect("checked above");
-    assert!(
-        matches!(outcome, proto::request::outcome::Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown)
-    );
+    assert!(matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown));
     assert_eq!(hints(&cluster), 0);
 }
 
@@ -350,9 +349,7 @@ fn hints_count_toward_the_memory_limit() {
     let name = elsewhere(&cluster, "k");
     let line = format!("SET@eventual {name} {}", "v".repeat(100_000));
     let outcomes: Vec<_> = (0..11).map(|_| cluster.outcome(CUSTODIAN, &line)).collect();
-    let Some(proto::request::outcome::Outcome::Failed(refused)) = outcomes.last() else {
-        panic!("no hint is rejected")
-    };
+    let Some(Outcome::Failed(refused)) = outcomes.last() else { panic!("no hint is rejected") };
     assert_eq!((refused.kind, hints(&cluster)), (ErrorKind::OutOfMemory, 10));
     heal(&mut cluster);
     assert_eq!(

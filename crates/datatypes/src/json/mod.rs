@@ -1,10 +1,10 @@
 //! JSON documents.
 //!
-//! A document is stored as its normal text (`proto::values::json`), and has no tree. A path selects ranges
-//! of that text (`node`, `selection`, `filter`). A read copies them (`reads`, `printing`), and a
-//! write replaces them (`edits`, `merge`, `splices`). So a document takes the memory of a string,
-//! and an edit takes time in proportion to the whole document. `budget` bounds that time, and
-//! `estimate` predicts it.
+//! A document is stored as its normal text (`proto::values::json`), and has no tree. A path selects
+//! ranges of that text (`node`, `selection`, `filter`). A read copies them (`reads`, `printing`),
+//! and a write replaces them (`edits`, `merge`, `splices`). So a document takes the memory of a
+//! string, and an edit takes time in proportion to the whole document. `budget` bounds that time,
+//! and `estimate` predicts it.
 
 mod budget;
 pub(crate) mod cost;

@@ -12,8 +12,8 @@
 //! The scripts of one program share one budget, whose limits keep the entry within a peer frame. A
 //! program that exceeds a limit has no effect, whether in a script or in another command.
 //!
-//! See `proto::request::script::Interpreter` for the language, and `datatypes::script_cost` for the cost of
-//! commands.
+//! See `proto::request::script::Interpreter` for the language, and `datatypes::script_cost` for the
+//! cost of commands.
 
 mod by_keys;
 mod calls;

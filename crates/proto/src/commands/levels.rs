@@ -1,8 +1,8 @@
 //! The consistency levels that a command accepts, as its row declares them. `COMMAND` lists a name
 //! with each of its levels, and so does `docs/reference/commands.md`.
 //!
-//! For an actual request, [`Command::has`](crate::request::command::Command::has) decides, and it also
-//! considers the options. The tests below compare the two.
+//! For an actual request, [`Command::has`](crate::request::command::Command::has) decides, and it
+//! also considers the options. The tests below compare the two.
 
 use super::Row;
 use crate::request::level::Level;

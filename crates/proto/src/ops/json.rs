@@ -1,7 +1,7 @@
 //! Operations on JSON documents. `datatypes::json` executes them.
 //!
-//! Every value in them is in normal text (`crate::values::json`). At the weak levels, each top-level member
-//! of a document acts like a field of a hash.
+//! Every value in them is in normal text (`crate::values::json`). At the weak levels, each
+//! top-level member of a document acts like a field of a hash.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 

@@ -1,4 +1,5 @@
-//! Writes JSON as normal text (`proto::values::json`), so that its size is that of the stored document.
+//! Writes JSON as normal text (`proto::values::json`), so that its size is that of the stored
+//! document.
 //!
 //! Invariant: the text never exceeds `MAX_VALUE_BYTES`, which is checked before each write.
 

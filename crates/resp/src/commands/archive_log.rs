@@ -5,8 +5,8 @@
 //! ```
 //!
 //! The archiver names its position in every shard, so that all nodes can drop what it has, and
-//! wants each shard's entries from only one of them. The reply is a `proto::status::archive::LogReply` in
-//! postcard.
+//! wants each shard's entries from only one of them. The reply is a
+//! `proto::status::archive::LogReply` in postcard.
 //!
 //! The call also makes the cluster expect an archiver. So that needs no further permission, and
 //! works with the archivers of all releases.

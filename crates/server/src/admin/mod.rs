@@ -1,8 +1,8 @@
 //! Administrative requests that involve other members: `QUARTET RELAY` and the health check.
 //!
 //! An operator often reaches only one node, through a port-forward or a load balancer. That node
-//! relays commands to the others in peer frames (`proto::peer::admin`). So a client names a member by its
-//! id and never by an address, and the node opens no connection for it.
+//! relays commands to the others in peer frames (`proto::peer::admin`). So a client names a member
+//! by its id and never by an address, and the node opens no connection for it.
 //!
 //! [`Admin`] does no I/O and never blocks. The driver passes it requests and messages, and
 //! flushes the first worker's core afterwards. A command for this node is pending like any other,

@@ -1,6 +1,7 @@
 //! Statistics of a node with two workers. The second has the shard of `b`.
 
 use super::*;
+use proto::values::reply::Reply;
 
 fn two_workers() -> Node {
     let mut node = Node(World::scripted(Params { max_cores: 2, ..Params::scripted(1, 2) }, |_| {}));
@@ -58,7 +59,5 @@ fn relayed_commands_that_wait_for_a_slow_worker_are_limited() {
         }
         frontend.outbox().relayed_replies()
     });
-    assert!(
-        matches!(&rejected[..], [(_, proto::values::reply::Reply::Error(text))] if text.starts_with("TRYAGAIN"))
-    );
+    assert!(matches!(&rejected[..], [(_, Reply::Error(text))] if text.starts_with("TRYAGAIN")));
 }
