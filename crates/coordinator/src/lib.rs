@@ -249,7 +249,7 @@ impl Coordinator {
                 Wakeup::Read(leg) => self.accept_buffered_reply(leg),
                 Wakeup::Parent(id, reply) => match self.requests.peek(id).and_then(|it| it.task.as_ref()) {
                     Some(Task::Blocking(_)) => self.continue_blocking(id, *reply, routing),
-                    Some(Task::Watch(_)) => self.names_checked(id, reply.outcome, routing),
+                    Some(Task::Watch(_)) => self.names_checked(id, reply.outcome),
                     Some(Task::Wait(_)) | None => {}
                 },
             }

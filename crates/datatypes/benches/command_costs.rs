@@ -10,7 +10,6 @@ use datatypes::{apply, growth, read, script_cost, work};
 use proto::commands::{Family, parse, table};
 use proto::hlc::Timestamp;
 use proto::ops::Step;
-use proto::peer::versions::Versions;
 use proto::request::command::Command;
 use proto::values::slots::slot_of;
 use std::hint::black_box;
@@ -85,8 +84,7 @@ const NOW: Timestamp = Timestamp(1 << 56);
 
 fn step_of(line: &str) -> Step {
     let words: Vec<Bytes> = line.split_whitespace().map(|word| word.replace('@', TAG).into()).collect();
-    let mut command = parse(&words).unwrap_or_else(|error| panic!("{line}: {error:?}"));
-    command.revise(Versions::OURS.newest);
+    let command = parse(&words).unwrap_or_else(|error| panic!("{line}: {error:?}"));
     if let Command::Blocking(blocking) = &command {
         return blocking.tries[0].1.clone();
     }

@@ -111,7 +111,7 @@ fn bound_of_read(read: &Read) -> Bound {
         | Read::Bitmap(_) => Bound::Arguments,
         Read::String(StringRead::Get { .. } | StringRead::GetRange { .. })
         | Read::List(ListRead::Range { .. } | ListRead::Index { .. } | ListRead::Position { .. })
-        | Read::Set(SetRead::Members { .. } | SetRead::OrderedMembers { .. })
+        | Read::Set(SetRead::LegacyMembers { .. } | SetRead::Members { .. })
         | Read::Hash(
             HashRead::Get { .. } | HashRead::GetAll { .. } | HashRead::Keys { .. } | HashRead::Values { .. },
         )
@@ -143,8 +143,8 @@ fn bound_of_write(write: &Write) -> Bound {
             | KeyWrite::ExpireAt { .. }
             | KeyWrite::Persist { .. }
             | KeyWrite::Flush
-            | KeyWrite::FlushDatabase { .. }
-            | KeyWrite::RevisedFlushDatabase { .. },
+            | KeyWrite::LegacyFlushDatabase { .. }
+            | KeyWrite::FlushDatabase { .. },
         )
         | Write::List(
             ListWrite::Push { .. }

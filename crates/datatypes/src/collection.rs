@@ -180,15 +180,6 @@ pub(crate) fn check_combination_size(sizes: &[usize], operation: SetOperation) -
     )))
 }
 
-/// How a scan treats a collection that Redis stores in a compact encoding.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Small {
-    /// Like any other.
-    InSteps,
-    /// It returns all elements at once.
-    Whole,
-}
-
 /// One step of SSCAN, HSCAN or ZSCAN: `[next cursor, [what each element shows…]]`. Elements that
 /// would make the step too long are left for the next one. `step` gets the position, the count and
 /// the most bytes, and returns `None` if the key is absent. A scan that begins returns `whole`

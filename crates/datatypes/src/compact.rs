@@ -54,6 +54,7 @@ mod tests {
     use crate::{apply, read};
     use bytes::Bytes;
     use proto::hlc::Timestamp;
+    use proto::legacy::forms;
     use proto::request::command::Command;
     use proto::values::reply::Reply;
     use proto::values::slots::slot_of;
@@ -72,12 +73,11 @@ mod tests {
         let mut reply = Reply::Nil;
         for line in lines {
             let words: Vec<Bytes> = line.split_whitespace().map(|word| word.to_owned().into()).collect();
-            let mut command = proto::commands::parse(&words).expect("the line is valid");
-            command.revise(protocol);
+            let command = proto::commands::parse(&words).expect("the line is valid");
             if let Command::Write { write, .. } = command {
                 apply(&mut state, Timestamp(1), &write);
             } else if let Command::Read { read: it, .. } = command {
-                reply = read(&state, 0, &it);
+                reply = read(&state, 0, &forms::read_of(protocol, it));
             }
         }
         flat(&reply)
@@ -87,13 +87,13 @@ mod tests {
     fn integers_and_scores_ascend_from_protocol_14_on() {
         let set = "SADD k 5 3 1 4 2";
         let sorted = "ZADD k 1 a 2 b 3 c";
-        for (lines, released, revised) in [
+        for (lines, legacy, current) in [
             ([set, "SMEMBERS k"], "1 3 5 4 2", "1 2 3 4 5"),
             ([set, "SUNION k {k}absent"], "1 3 5 4 2", "1 2 3 4 5"),
             ([set, "SSCAN k 0 MATCH [2-4]"], "0 3 4 2", "0 2 3 4"),
             ([sorted, "ZSCAN k 0"], "0 b 2 c 3 a 1", "0 a 1 b 2 c 3"),
         ] {
-            assert_eq!([13, 14].map(|protocol| run(protocol, &lines).join(" ")), [released, revised]);
+            assert_eq!([13, 14].map(|protocol| run(protocol, &lines).join(" ")), [legacy, current]);
         }
         assert_eq!(run(14, &["SADD k 10 -20 9 -3", "SMEMBERS k"]), ["-20", "-3", "9", "10"]);
     }

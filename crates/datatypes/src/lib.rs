@@ -17,7 +17,7 @@
 //! The crate is deterministic, and knows nothing about logs, replicas or consistency levels.
 //! Errors that Redis also has use its exact text, and all others are a `Reply::Abort` ([`aborts`]).
 //! Replies are replicated state, so a released operation must keep its effect and its error texts
-//! (`proto::ops::Flag`).
+//! (`proto::legacy::forms`). A type's module `legacy` has the code that only earlier forms run.
 
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 

@@ -8,6 +8,7 @@ use crate::random::SeededRandom;
 use crate::{apply, read};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
+use proto::legacy::forms;
 use proto::request::command::Command;
 use proto::values::slots::slot_of;
 use storage::state::{ShardState, decode_item, encode_item};
@@ -79,14 +80,12 @@ fn hash_of_results(templates: &Templates) -> u64 {
         let words: Vec<Bytes> =
             template.split(' ').map(|word| argument(word, &mut random, step).into()).collect();
         let now = Timestamp(Timestamp::from_wall_ms(1 + step as u64 / 3).0 + step as u64 % 3);
-        let mut command = proto::commands::parse(&words).expect("the templates are valid");
-        if step % 2 == 0 {
-            command.revise(RELEASED_PROTOCOL);
-        }
+        let command = proto::commands::parse(&words).expect("the templates are valid");
+        let protocol = if step % 2 == 0 { RELEASED_PROTOCOL } else { forms::ORIGINAL };
         let reply = if let Command::Write { write, .. } = command {
-            apply(&mut state, now, &write.seeded(step as u64)).reply
+            apply(&mut state, now, &forms::write_of(protocol, write).seeded(step as u64)).reply
         } else if let Command::Read { read: it, .. } = command {
-            read(&state, now.wall_ms(), &it.seeded(step as u64))
+            read(&state, now.wall_ms(), &forms::read_of(protocol, it).seeded(step as u64))
         } else {
             panic!("{words:?} is not an operation of one shard")
         };

@@ -9,6 +9,7 @@
 //! * [`peer`]: the messages between nodes.
 //! * [`log`]: the entries of a Raft log. [`wire`] encodes the most frequent entries and messages.
 //! * [`watch`] and [`status`]: what a node reports about its keys and about itself.
+//! * [`legacy`]: the forms that only earlier releases have logged or sent.
 //!
 //! Invariant: this crate is deterministic. It has no clock, thread, socket, file or random source.
 
@@ -16,6 +17,7 @@ pub mod acl;
 pub mod commands;
 pub mod hlc;
 pub mod ids;
+pub mod legacy;
 pub mod limits;
 pub mod log;
 pub mod ops;

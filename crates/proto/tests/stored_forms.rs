@@ -9,6 +9,7 @@ use bytes::Bytes;
 use proto::commands;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
+use proto::legacy::forms;
 use proto::log::batch::{BatchCommit, BatchId, Effect, StagedChunk, StagedValue, SubBatch};
 use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction, Fingerprint, LogEntry};
 use proto::log::lifetime::{Details, Found, Lifetime, Supplied, ValueCopy};
@@ -268,7 +269,12 @@ JSON.ARRINSERT k $ -1 2
 JSON.ARRPOP k
 JSON.ARRTRIM k $ 1 2";
 
+/// A write in its first form.
 fn parsed(line: &str) -> Write {
+    forms::write_of(forms::ORIGINAL, current(line))
+}
+
+fn current(line: &str) -> Write {
     let words: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
     match commands::parse(&words).expect(line).into_step() {
         Some(Step::Write(write)) => write,
@@ -360,9 +366,9 @@ fn samples() -> Vec<(String, LogEntry)> {
             .map(|line| (line.to_owned(), write(None, EntryAction::Apply(parsed(line.trim()))))),
     );
     let one = Database::selected(1).expect("there is one");
-    let flush = Write::Key(KeyWrite::FlushDatabase { database: one });
+    let flush = Write::Key(KeyWrite::LegacyFlushDatabase { database: one });
     all.push(("flushdb of 1".to_owned(), write(None, EntryAction::Apply(flush))));
-    let flush = Write::Key(KeyWrite::RevisedFlushDatabase { database: one });
+    let flush = Write::Key(KeyWrite::FlushDatabase { database: one });
     all.push(("revised flushdb of 1".to_owned(), write(None, EntryAction::Apply(flush))));
     // A string without an expiry, as `storage::state::item` has it.
     let item = b("\u{1}\u{1}\0\u{5}\0\0\0\0\0\0\0\u{1}\0\0\0k\u{1}\0\0\0v");
@@ -396,10 +402,7 @@ fn samples() -> Vec<(String, LogEntry)> {
     all.push(("given up".to_owned(), LogEntry::Decided { proposed, id, committed: None }));
     all.push(("finished".to_owned(), LogEntry::Finished { proposed, ids: vec![id] }));
     for line in ["XTRIM s MAXLEN ~ 3", "XAUTOCLAIM s g c 100 5", "XSETID s 5", "XSETID s 5 ENTRIESADDED 7"] {
-        let mut command = proto::request::command::Command::of_keys(vec![b("s")], Step::Write(parsed(line)));
-        command.revise(14);
-        let Some(Step::Write(revised)) = command.into_step() else { panic!("{line} is a write") };
-        all.push((format!("revised {line}"), write(None, EntryAction::Apply(revised))));
+        all.push((format!("revised {line}"), write(None, EntryAction::Apply(current(line)))));
     }
     all.extend(later_actions().into_iter().map(|(name, action)| (name, write(None, action))));
     let later = batches(proposed, position).into_iter().chain(writes_with_details(proposed));
@@ -442,8 +445,7 @@ fn later_actions() -> Vec<(String, EntryAction)> {
         "ZSCAN z 0 MATCH a*",
         "ZSCAN z 0 NOSCORES",
     ] {
-        let mut command = commands::parse(&line.split(' ').map(b).collect::<Vec<_>>()).expect(line);
-        command.revise(14);
+        let command = commands::parse(&line.split(' ').map(b).collect::<Vec<_>>()).expect(line);
         let Some(Step::Read(read)) = command.into_step() else { panic!("{line} is a read") };
         all.push((format!("revised {line}"), EntryAction::from_read(&read)));
     }

@@ -3,7 +3,8 @@
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use proto::commands::parse_in;
-use proto::request::command::Request;
+use proto::ops::{KeyWrite, Write};
+use proto::request::command::{Command, Request};
 use proto::values::database::Database;
 use proto::values::reply::Reply;
 
@@ -54,6 +55,36 @@ fn a_flush_leaves_no_tombstones() {
         cluster.pass(100);
         assert_eq!(tombstones(&cluster), 0, "{shards} shards: {flush:?}");
     }
+}
+
+/// The sequencer of the previous release takes any other form for a flush of database 0.
+#[test]
+fn a_program_has_the_legacy_flush_until_the_upgrade_is_complete() {
+    for (protocol, is_legacy) in [(16, true), (17, false)] {
+        let mut cluster = Cluster::new(3, 16).speaking(protocol).upgraded();
+        call(&mut cluster, request(0, "MSET a 1 b 2 c 3"));
+        call(&mut cluster, request(1, "MSET a 1 b 2"));
+        let commands = vec![script("a b c", "GET a"), request(1, "FLUSHDB").command];
+        let command = Command::Transaction { watches: Vec::new(), commands };
+        let routing = cluster.cores[0].as_ref().expect("it runs").routing();
+        let plan = format!("{:?}", coordinator::plan::plan(&command, None, routing, 0));
+        assert!(plan.contains("Sequence") && plan.contains("LegacyFlushDatabase") == is_legacy, "{plan}");
+        call(&mut cluster, Request::new(command));
+        assert_eq!(call(&mut cluster, request(0, "DBSIZE")), Reply::Int(3));
+        assert_eq!(call(&mut cluster, request(1, "DBSIZE")), Reply::Int(0));
+    }
+}
+
+/// A coordinator of the previous release sends the legacy form, and means the current one.
+#[test]
+fn a_leader_converts_a_legacy_flush() {
+    let mut cluster = filled(1);
+    let database = Database::selected(1).expect("it exists");
+    let write = Write::Key(KeyWrite::LegacyFlushDatabase { database });
+    call(&mut cluster, Request::new(Command::Write { slot: database.slot().expect("it has one"), write }));
+    assert_eq!(call(&mut cluster, request(1, "DBSIZE")), Reply::Int(0));
+    cluster.pass(100);
+    assert_eq!(tombstones(&cluster), 0);
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! A script is a `goldenscript` file. `at 5000` sets the clock to this many milliseconds. Each
 //! command then passes through the real parser, and is applied or read one tick later. `empty`
 //! applies an empty entry. `due` shows whether a read of the key would need one.
-//! `forms original` leaves operations in the form that earlier releases logged, until
+//! `forms original` gives operations the form that the first releases logged, until
 //! `forms revised`.
 //! `UPDATE_GOLDENFILES=1 cargo test -p scenarios` rewrites the expected output; review the diff.
 
@@ -15,8 +15,10 @@ use goldenscript::{Command, Context};
 use proto::commands;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
+use proto::legacy;
 use proto::limits::SLOT_COUNT;
 use proto::ops::{KeyRead, Read, Step, Write};
+use proto::peer::versions::Versions;
 use proto::request::command::Command as DataCommand;
 use proto::request::outcome::{Certificate, Outcome};
 use proto::values::reply::Reply;
@@ -27,21 +29,28 @@ use storage::state::ShardState;
 struct StateMachine {
     state: ShardState,
     now: Timestamp,
-    revises: bool,
+    /// The protocol version whose forms the operations get.
+    protocol: u8,
 }
 
 impl StateMachine {
     fn new() -> StateMachine {
-        StateMachine { state: ShardState::new(Slot(0), SLOT_COUNT), now: Timestamp::ZERO, revises: true }
+        StateMachine {
+            state: ShardState::new(Slot(0), SLOT_COUNT),
+            now: Timestamp::ZERO,
+            protocol: Versions::OURS.newest,
+        }
     }
 
     fn write(&mut self, write: &Write) -> String {
         self.now = self.now.next();
-        let applied = apply(&mut self.state, self.now, write);
+        let applied =
+            apply(&mut self.state, self.now, &legacy::forms::write_of(self.protocol, write.clone()));
         format!("{} @{:?}", show(&applied.reply), applied.version)
     }
 
     fn read(&self, what: &Read) -> String {
+        let what = &legacy::forms::read_of(self.protocol, what.clone());
         let answered = read(&self.state, self.now.wall_ms(), what);
         let due = if needs_empty_entry(&self.state, self.now.wall_ms(), what) {
             " (needs an empty entry)"
@@ -53,10 +62,7 @@ impl StateMachine {
 
     /// Carries out a command. Those over several shards become plain ones, because one shard has
     /// every slot.
-    fn run(&mut self, mut command: DataCommand) -> String {
-        if self.revises {
-            command.revise(proto::peer::versions::Versions::OURS.newest);
-        }
+    fn run(&mut self, command: DataCommand) -> String {
         let key = |read| Read::Key(read);
         match command {
             DataCommand::Read { read, .. } => self.read(&read),
@@ -138,7 +144,8 @@ impl goldenscript::Runner for StateMachine {
                 Ok(String::new())
             }
             ("forms", [forms]) if forms == "original" || forms == "revised" => {
-                self.revises = *forms == "revised";
+                self.protocol =
+                    if *forms == "original" { legacy::forms::ORIGINAL } else { Versions::OURS.newest };
                 Ok(String::new())
             }
             ("empty", []) => {

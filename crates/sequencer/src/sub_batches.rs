@@ -360,7 +360,7 @@ fn add_effect(
         let write = Write::Key(KeyWrite::FlushDatabase { database });
         drafts.entry(group).or_default().sub_batch.effects.push(Effect { write, cause: None, staged: None });
     };
-    if let Write::Key(KeyWrite::FlushDatabase { database }) = *write
+    if let Some(database) = write.flushed_database()
         && let Some(slot) = database.slot()
     {
         return flush(routing.shard_of(slot).group(), database);

@@ -7,6 +7,7 @@
 use crate::stored_tables::{Life, hex, new_shard, unhex, write};
 use bytes::{Buf, Bytes};
 use proto::hlc::Timestamp;
+use proto::legacy::forms;
 use proto::log::entry::{EntryAction, LogEntry};
 use proto::ops::{Step, Transaction, Watch};
 use proto::peer::quota::Quota;
@@ -128,9 +129,8 @@ fn shard_of(protocol: u8) -> Life {
 /// form a transaction.
 fn run(life: &mut Life, protocol: u8, lines: &str) {
     let step = |line: &str| {
-        let mut command = proto::commands::parse(&words(line)).expect(line);
-        command.revise(protocol);
-        command.into_step().expect(line)
+        let command = proto::commands::parse(&words(line)).expect(line);
+        forms::step_of(protocol, command.into_step().expect(line))
     };
     for line in lines.split(';').map(str::trim).filter(|line| !line.is_empty()) {
         let steps: Vec<Step> = line.split(" & ").map(step).collect();

@@ -49,7 +49,7 @@ impl Coordinator {
         let task = WatchTask { blocks: watch.blocks(), unchecked: Some(watch), unblocked: None };
         record.task = Some(Task::Watch(Box::new(task)));
         self.connections.entry(record.connection).or_default().blocked_by = Some(id);
-        let Some(keys) = names else { return self.names_checked(id, plain(Reply::NilArray), routing) };
+        let Some(keys) = names else { return self.names_checked(id, plain(Reply::NilArray)) };
         let body = Request {
             ladder: Ladder::parse(NAME_CHECK_LADDER).expect("the ladder is valid"),
             session: InSession::Token(Bytes::from(NEW_SESSION)),
@@ -62,7 +62,7 @@ impl Coordinator {
     }
 
     /// Goes on with the outcome of the check.
-    pub(crate) fn names_checked(&mut self, id: RecordId, outcome: Outcome, routing: &Routing) {
+    pub(crate) fn names_checked(&mut self, id: RecordId, outcome: Outcome) {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let Some(Task::Watch(client)) = &mut record.task else { return impossible() };
         let Some(watch) = client.unchecked.take() else { return impossible() };
@@ -72,8 +72,7 @@ impl Coordinator {
         let outcome = match (outcome, stored, streams) {
             _ if let Some(reply) = client.unblocked.take() => plain(reply),
             (failed @ Outcome::Failed(_), ..) => failed,
-            (Outcome::Done { reply, .. }, Some((_, mut command)), _) if has_version(&reply) => {
-                command.revise(routing.protocol());
+            (Outcome::Done { reply, .. }, Some((_, command)), _) if has_version(&reply) => {
                 record.body.command = command;
                 if !blocks {
                     clear_timeout(&mut record.body);

@@ -75,7 +75,7 @@ pub(super) fn of_transaction(
     seed: u64,
 ) -> Result<Plan, Failure> {
     let (Command::Transaction { watches, .. }, false) = (command, needs_copies) else {
-        return program(command, seed).map(of_program);
+        return program(command, routing, seed).map(of_program);
     };
     let mut replies = Vec::with_capacity(commands(command).len());
     let mut steps = Vec::new();
@@ -86,7 +86,7 @@ pub(super) fn of_transaction(
     }
     // Among the steps of a batch, such a read could not be told from one outside a transaction.
     if steps.iter().any(|(_, step)| step.drains_streams()) {
-        return program(command, seed).map(of_program);
+        return program(command, routing, seed).map(of_program);
     }
     Ok(of_steps(
         StepReplies { commands: replies, is_transaction: true, counted_keys: 0 },

@@ -9,6 +9,7 @@ use crate::invalid;
 use crate::plan::{Gather, Operation};
 use metadata::routing::Routing;
 use proto::ids::{GroupId, Slot};
+use proto::legacy;
 use proto::log::entry::EntryAction;
 use proto::ops::{Read, SelectionRead, SelectionWrite, Step, Transaction, Write};
 use proto::request::command::Command;
@@ -54,7 +55,10 @@ pub(crate) fn plan(
     }
     let group = group_of(slots.first().copied().unwrap_or(Slot(0)));
     if is_one_group(&slots) {
-        return Ok((Gather::Single, vec![(group, Operation::Atomic(action(program(command, seed)?)))]));
+        return Ok((
+            Gather::Single,
+            vec![(group, Operation::Atomic(action(program(command, routing, seed)?)))],
+        ));
     }
     cross_shard::of_transaction(command, needs_copies, routing, seed)
 }
@@ -79,10 +83,13 @@ pub(crate) fn commands(command: &Command) -> &[Command] {
 }
 
 /// A transaction or a script, for a place that has all its keys.
-pub(crate) fn program(command: &Command, seed: u64) -> Result<Program, Failure> {
+pub(crate) fn program(command: &Command, routing: &Routing, seed: u64) -> Result<Program, Failure> {
     let part = |(command, nth): (&Command, u64)| match (command, seed.wrapping_add(nth)) {
         (Command::Script(script), seed) => Some(Part::Script(Script { seed, ..Script::clone(script) })),
-        (other, seed) => Some(Part::Step(other.clone().into_step()?.seeded(seed))),
+        (other, seed) => {
+            let step = other.clone().into_step()?.seeded(seed);
+            Some(Part::Step(legacy::flushes::for_sequencer(routing.protocol(), step)))
+        }
     };
     let parts: Option<Vec<Part>> = commands(command).iter().zip(0..).map(part).collect();
     let parts = parts.ok_or_else(|| invalid(ONLY_KEY_COMMANDS))?;

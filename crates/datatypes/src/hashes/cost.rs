@@ -14,19 +14,17 @@ pub(crate) fn effort(state: &ShardState, read: &HashRead) -> usize {
         HashRead::GetAll { key } | HashRead::Keys { key } | HashRead::Values { key } => len(key),
         HashRead::MGet { fields, .. } | HashRead::Ttl { fields, .. } => fields.len(),
         HashRead::RandomField { key, count, .. } => drawn(state, key, *count),
-        HashRead::Scan { scan, .. } | HashRead::ScanNames { scan, .. } => scan.count as usize,
-        HashRead::WholeScan { key, scan, .. } => scan_effort(len(key), scan.count),
+        HashRead::LegacyScan { scan, .. } | HashRead::LegacyScanNames { scan, .. } => scan.count as usize,
+        HashRead::Scan { key, scan, .. } => scan_effort(len(key), scan.count),
         HashRead::Get { .. } | HashRead::Len { .. } | HashRead::Exists { .. } | HashRead::StrLen { .. } => 1,
     }
 }
 
 pub(crate) fn read_task(read: &HashRead) -> Task<'_> {
     match read {
-        HashRead::Scan { key, scan }
-        | HashRead::ScanNames { key, scan }
-        | HashRead::WholeScan { key, scan, .. } => {
-            Task::ScansElements(key, scan.count, scan.pattern.as_ref())
-        }
+        HashRead::LegacyScan { key, scan }
+        | HashRead::LegacyScanNames { key, scan }
+        | HashRead::Scan { key, scan, .. } => Task::ScansElements(key, scan.count, scan.pattern.as_ref()),
         HashRead::Get { .. }
         | HashRead::MGet { .. }
         | HashRead::GetAll { .. }

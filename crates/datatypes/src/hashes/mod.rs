@@ -4,7 +4,7 @@ pub(crate) mod cost;
 mod field_expiry;
 pub(crate) mod footprint;
 
-use crate::collection::{Small, bulk, count, either, look, scan, weight_of_pair, within};
+use crate::collection::{bulk, count, either, look, scan, weight_of_pair, within};
 use crate::compact;
 use crate::long_double::LongDouble;
 use crate::random::SeededRandom;
@@ -76,11 +76,11 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
         HashRead::Exists { field, .. } => Ok(Reply::Int(i64::from(one(field).is_some()))),
         HashRead::StrLen { field, .. } => Ok(count(one(field).map_or(0, |value| value.as_slice().len()))),
         HashRead::Ttl { fields, unit, .. } => Ok(field_expiry::time_to_live(hash, now_ms, fields, *unit)),
-        HashRead::ScanNames { scan: step, .. } => scan_fields(hash, step, max_bytes, false, Small::InSteps),
-        HashRead::Scan { scan: step, .. } => scan_fields(hash, step, max_bytes, true, Small::InSteps),
-        HashRead::WholeScan { scan: step, with_values, .. } => {
-            scan_fields(hash, step, max_bytes, *with_values, Small::Whole)
+        HashRead::Scan { scan: step, with_values, .. } => {
+            scan_fields(hash, step, max_bytes, *with_values, || all_if_compact(hash?))
         }
+        HashRead::LegacyScan { scan: step, .. } => scan_fields(hash, step, max_bytes, true, || None),
+        HashRead::LegacyScanNames { scan: step, .. } => scan_fields(hash, step, max_bytes, false, || None),
         HashRead::RandomField { count: None, seed, .. } => {
             let drawn = hash.and_then(|hash| hash.by_index()(SeededRandom::new(*seed).below(hash.count())));
             Ok(drawn.map_or(Reply::Nil, |field| bulk(field.name)))
@@ -101,17 +101,18 @@ fn shown(field: Pair<'_>) -> (Reply, Reply) {
     (bulk(field.name), bulk(field.value))
 }
 
-fn scan_fields(
-    hash: Option<LiveFields<'_>>,
+fn all_if_compact(hash: LiveFields<'_>) -> Option<Vec<Pair<'_>>> {
+    compact::fits_hash(hash.stored()).then(|| hash.iter().collect())
+}
+
+/// A scan that begins returns the fields of `whole`, if there are any.
+fn scan_fields<'a>(
+    hash: Option<LiveFields<'a>>,
     step: &ElementScan,
     max_reply_bytes: usize,
     with_values: bool,
-    small: Small,
+    whole: impl FnOnce() -> Option<Vec<Pair<'a>>>,
 ) -> Result<Reply, Reply> {
-    let whole = || {
-        hash.filter(|hash| small == Small::Whole && compact::fits_hash(hash.stored()))
-            .map(|hash| hash.iter().collect())
-    };
     let fields = |position, count, max_bytes| Some(hash?.scan(position, count, max_bytes));
     let show = |field: Pair<'_>| {
         if with_values { vec![bulk(field.name), bulk(field.value)] } else { vec![bulk(field.name)] }

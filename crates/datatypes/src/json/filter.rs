@@ -1,7 +1,7 @@
 //! The conditions of filters, and the equality of values.
 //!
-//! Only two numbers or two strings have an order. `Term::RevisedCompare` describes how the two
-//! forms of a comparison differ.
+//! Only two numbers or two strings have an order. `Term::CompareQueries` describes how a comparison
+//! of two queries differs from RFC 9535.
 
 use super::budget::Budget;
 use super::node::{Kind, Node};
@@ -40,7 +40,7 @@ impl<'a: 'b, 'b> Filter<'a, 'b> {
                     let left = self.value_of(left, current, budget)?;
                     is_met(*comparison, order(left, self.value_of(right, current, budget)?, budget)?)
                 }
-                Term::RevisedCompare(left, comparison, right) => {
+                Term::CompareQueries(left, comparison, right) => {
                     let left = self.value_of(left, current, budget)?;
                     let right = self.value_of(right, current, budget)?;
                     let tests_equality = matches!(comparison, Comparison::Equal | Comparison::NotEqual);

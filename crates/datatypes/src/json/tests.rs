@@ -5,6 +5,7 @@ use crate::{Report, apply_reporting, read};
 use bytes::Bytes;
 use proto::commands::parse;
 use proto::hlc::Timestamp;
+use proto::legacy::forms;
 use proto::limits::{MAX_JSON_DEPTH, MAX_VALUE_BYTES};
 use proto::ops::Step;
 use proto::peer::versions::Versions;
@@ -33,10 +34,9 @@ impl Store {
                 Err(error) => return error,
             };
         command.reply_in(self.version);
-        command.revise(self.protocol);
         let at = self.state.last().next();
         let mut report = Report::new(true);
-        let reply = match command.into_step() {
+        let reply = match command.into_step().map(|step| forms::step_of(self.protocol, step)) {
             Some(Step::Write(write)) => apply_reporting(&mut self.state, at, &write, &mut report).reply,
             Some(Step::Read(step)) => read(&self.state, at.wall_ms(), &step),
             other => panic!("{other:?}"),
@@ -104,7 +104,7 @@ fn in_legacy_entries_a_missing_value_equals_another_missing_one() {
 
 #[test]
 fn a_missing_value_equals_nothing_and_containers_have_no_order() {
-    let mut store = Store { protocol: Versions::REVISED_COMPARISONS, ..Store::new() };
+    let mut store = Store { protocol: Versions::OURS.newest, ..Store::new() };
     let long_filter = "||@.paid==@.due".repeat(50);
     store.check(&format!(
         r#"JSON.SET k $ [{{"id":2}},{{"id":3,"paid":1,"due":1}},{{"id":4,"paid":1}}] → +OK

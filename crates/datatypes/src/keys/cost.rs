@@ -30,7 +30,7 @@ pub(crate) fn effort(state: &ShardState, read: &KeyRead) -> usize {
         | KeyRead::CountInSlot { .. }
         | KeyRead::Conflicts { .. }
         | KeyRead::Database { .. }
-        | KeyRead::RevisedEncoding { .. } => 1,
+        | KeyRead::Encoding { .. } => 1,
     }
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn read_task(read: &KeyRead) -> Task<'_> {
         | KeyRead::Versions { .. }
         | KeyRead::Database { .. }
         | KeyRead::Items { .. }
-        | KeyRead::RevisedEncoding { .. } => Task::Bounded,
+        | KeyRead::Encoding { .. } => Task::Bounded,
     }
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn write_task(write: &KeyWrite) -> Task<'_> {
     match write {
         KeyWrite::Copy { from, .. } => Task::Copies(from),
         KeyWrite::Uploaded(uploaded) => crate::work::write_task(&uploaded.write),
-        KeyWrite::Flush | KeyWrite::FlushDatabase { .. } | KeyWrite::RevisedFlushDatabase { .. } => {
+        KeyWrite::Flush | KeyWrite::LegacyFlushDatabase { .. } | KeyWrite::FlushDatabase { .. } => {
             Task::Flushes
         }
         KeyWrite::Del { .. }
@@ -97,7 +97,7 @@ pub(crate) fn addition(write: &KeyWrite) -> Addition<'_> {
         | KeyWrite::ExpireAt { .. }
         | KeyWrite::Persist { .. }
         | KeyWrite::Flush
-        | KeyWrite::FlushDatabase { .. }
-        | KeyWrite::RevisedFlushDatabase { .. } => Addition::Nothing,
+        | KeyWrite::LegacyFlushDatabase { .. }
+        | KeyWrite::FlushDatabase { .. } => Addition::Nothing,
     }
 }

@@ -14,26 +14,20 @@ const EMBEDDED_BYTES: usize = 44;
 const LIST_LISTPACK_BYTES: usize = 8 * 1024;
 
 /// The name of the encoding in Redis 7.4.
-pub(super) fn revised_name(item: ItemRef<'_>) -> &'static str {
-    let subtract = |left: usize, element: Piece<'_>| left.checked_sub(element.as_slice().len() + 2);
-    match (&*item.value.open(), name(item)) {
-        (Value::List(list), _) if list.iter().try_fold(LIST_LISTPACK_BYTES, subtract).is_some() => "listpack",
-        (Value::Set(set), "hashtable") if compact::fits_set(set) => "listpack",
-        (Value::Hash(hash), "listpack") if hash.first_expiry_ms().is_some() => "listpackex",
-        (_, name) => name,
-    }
-}
-
-/// The name of the encoding in Redis 7.0.
 pub(super) fn name(item: ItemRef<'_>) -> &'static str {
+    let subtract = |left: usize, element: Piece<'_>| left.checked_sub(element.as_slice().len() + 2);
     match &*item.value.open() {
         Value::String(_) if item.is_edited() => "raw",
         Value::String(text) if integer_in(text.view()).is_some() => "int",
         Value::String(content) if content.view().len() > EMBEDDED_BYTES => "raw",
         Value::String(_) => "embstr",
         Value::Set(set) if compact::intset(set).is_some() => "intset",
-        Value::Hash(hash) if compact::fits_hash(hash) => "listpack",
-        Value::Set(_) | Value::Hash(_) => "hashtable",
+        Value::Set(set) if compact::fits_set(set) => "listpack",
+        Value::Set(_) => "hashtable",
+        Value::Hash(hash) if !compact::fits_hash(hash) => "hashtable",
+        Value::Hash(hash) if hash.first_expiry_ms().is_some() => "listpackex",
+        Value::Hash(_) => "listpack",
+        Value::List(list) if list.iter().try_fold(LIST_LISTPACK_BYTES, subtract).is_some() => "listpack",
         Value::List(_) => "quicklist",
         Value::Stream(_) => "stream",
         Value::Document(_) => "raw",

@@ -23,8 +23,8 @@ pub(crate) fn footprint(write: &KeyWrite) -> Footprint<'_> {
         KeyWrite::Rename { .. }
         | KeyWrite::Copy { .. }
         | KeyWrite::Flush
+        | KeyWrite::LegacyFlushDatabase { .. }
         | KeyWrite::FlushDatabase { .. }
-        | KeyWrite::RevisedFlushDatabase { .. }
         | KeyWrite::Move { .. } => Footprint::of(Part::Value),
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod cost;
 mod encoding;
 pub(crate) mod expiry;
 pub(crate) mod footprint;
+mod legacy;
 mod scan;
 
 use crate::apply::apply_by_type;
@@ -90,7 +91,7 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &KeyWrite) -> Reply {
             Err(error) => Reply::error(format!("ERR this is no value: {error}")),
         },
         // `arbitration::strong` deletes the keys of one database alone.
-        KeyWrite::Flush | KeyWrite::FlushDatabase { .. } | KeyWrite::RevisedFlushDatabase { .. } => {
+        KeyWrite::Flush | KeyWrite::LegacyFlushDatabase { .. } | KeyWrite::FlushDatabase { .. } => {
             state.flush();
             Reply::OK
         }
@@ -121,8 +122,8 @@ pub(crate) fn transfer(write: &KeyWrite) -> Option<Transfer> {
         | KeyWrite::ExpireAt { .. }
         | KeyWrite::Persist { .. }
         | KeyWrite::Flush
+        | KeyWrite::LegacyFlushDatabase { .. }
         | KeyWrite::FlushDatabase { .. }
-        | KeyWrite::RevisedFlushDatabase { .. }
         | KeyWrite::Uploaded(_)
         | KeyWrite::Create(_)
         | KeyWrite::Restore { .. } => None,
@@ -139,8 +140,8 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
         KeyRead::Object { key, subcommand } => {
             state.get(key).map_or(Reply::Nil, |item| object(item, subcommand))
         }
-        KeyRead::RevisedEncoding { key } => {
-            state.get(key).map_or(Reply::Nil, |item| Reply::bulk(encoding::revised_name(item)))
+        KeyRead::Encoding { key } => {
+            state.get(key).map_or(Reply::Nil, |item| Reply::bulk(encoding::name(item)))
         }
         KeyRead::MemoryUsage { key } => {
             state.bytes_of(key).map_or(Reply::Nil, |bytes| Reply::Int(bytes as i64))
@@ -259,15 +260,14 @@ pub fn excerpt_of(item: ItemRef<'_>, Excerpt { ends, members }: &Excerpt) -> Ite
     Item::new(value, item.version, item.expires_at_ms())
 }
 
-/// OBJECT. The encodings are those that Redis would choose. Access times and frequencies are not
-/// in the state (`access_table`).
+/// OBJECT. Access times and frequencies are not in the state (`access_table`).
 fn object(item: ItemRef<'_>, subcommand: &[u8]) -> Reply {
     /// Redis keeps one copy of each of these integers, and does not count its references.
     const SHARED_INTEGERS: std::ops::Range<i64> = 0..10_000;
     let is_shared = !item.is_edited()
         && integer_in(content(item)).is_some_and(|integer| SHARED_INTEGERS.contains(&integer));
     match subcommand {
-        b"encoding" => Reply::bulk(encoding::name(item)),
+        b"encoding" => Reply::bulk(legacy::encoding_name(item)),
         b"refcount" => Reply::Int(if is_shared { i32::MAX.into() } else { 1 }),
         b"idletime" => Reply::Int(0),
         _ => Reply::error(

@@ -14,10 +14,10 @@ pub(crate) fn effort(state: &ShardState, read: &SelectionRead) -> usize {
         SelectionRead::Sorted { key, query } => {
             members(state, key).max(lists::len(state, key)).saturating_mul(1 + query.get.len())
         }
-        SelectionRead::Positions { .. }
+        SelectionRead::LegacyPositions { .. }
         | SelectionRead::Hashes { .. }
         | SelectionRead::Distance { .. }
-        | SelectionRead::RevisedPositions { .. } => 1,
+        | SelectionRead::Positions { .. } => 1,
     }
 }
 
@@ -25,10 +25,10 @@ pub(crate) fn read_task(read: &SelectionRead) -> Task<'_> {
     match read {
         SelectionRead::GeoSearch { key, query } => Task::Locates { key, query, stores: false },
         SelectionRead::Sorted { key, query } => Task::Sorts { key, query, stores: false },
-        SelectionRead::Positions { .. }
+        SelectionRead::LegacyPositions { .. }
         | SelectionRead::Hashes { .. }
         | SelectionRead::Distance { .. }
-        | SelectionRead::RevisedPositions { .. } => Task::Bounded,
+        | SelectionRead::Positions { .. } => Task::Bounded,
     }
 }
 

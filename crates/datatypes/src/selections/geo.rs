@@ -4,6 +4,7 @@
 //! scores, so only those members are visited. Trigonometry uses a bundled library instead of the
 //! system's, because replicas on different machines must store identical results.
 
+use super::legacy;
 use crate::collection::{bounded, bulk, look, store};
 use crate::report::Event;
 use crate::writer::Writer;
@@ -51,25 +52,21 @@ fn distance_reply(metres: f64, unit_m: f64) -> Reply {
     Reply::bulk(format!("{:.4}", metres / unit_m))
 }
 
-/// A coordinate with all its digits and without zeros at the end.
-fn degrees_reply(degrees: f64) -> Reply {
-    let text = format!("{degrees:.17}");
-    Reply::bulk(text.trim_end_matches('0').trim_end_matches('.').to_owned())
-}
-
-fn position_reply((longitude, latitude): Position, is_revised: bool) -> Reply {
-    Reply::Array([longitude, latitude].map(if is_revised { Reply::Double } else { degrees_reply }).into())
+fn position_reply((longitude, latitude): Position, is_legacy: bool) -> Reply {
+    Reply::Array(
+        [longitude, latitude].map(if is_legacy { legacy::degrees_reply } else { Reply::Double }).into(),
+    )
 }
 
 pub(crate) fn positions(
     state: &ShardState,
     key: &[u8],
     members: &[Bytes],
-    is_revised: bool,
+    is_legacy: bool,
 ) -> Result<Reply, Reply> {
     let sorted = look::<SortedSet>(state, key)?;
     let shown = |member: &Bytes| {
-        position(sorted.as_deref(), member).map_or(Reply::NilArray, |at| position_reply(at, is_revised))
+        position(sorted.as_deref(), member).map_or(Reply::NilArray, |at| position_reply(at, is_legacy))
     };
     Ok(Reply::Array(members.iter().map(shown).collect()))
 }
@@ -206,7 +203,7 @@ fn scores(center: Position, query: &GeoQuery) -> Vec<Range<u64>> {
     // A position on the eastern or northern edge has a score beyond those of all cells.
     let reaches_edge =
         |area: &Area| area.longitudes.1 >= geo::LONGITUDES.1 || area.latitudes.1 >= geo::LATITUDES.1;
-    let has_edges = query.any.is_revised() && areas.iter().any(reaches_edge);
+    let has_edges = !query.any.is_legacy() && areas.iter().any(reaches_edge);
     let mut ranges = cells(&areas);
     ranges.extend(has_edges.then_some(1 << (2 * geo::STEPS)..1 << (2 * geo::STEPS + 2)));
     ranges
@@ -275,7 +272,7 @@ pub(crate) fn places(state: &ShardState, key: &[u8], query: &GeoQuery) -> Result
         let mut parts = vec![bulk(found.ranked.name)];
         parts.extend(query.with_distance.then(|| distance_reply(found.distance_m, query.unit_m)));
         parts.extend(query.with_hash.then(|| Reply::Int(found.ranked.score.get() as i64)));
-        parts.extend(query.with_coordinates.then(|| position_reply(found.position, query.any.is_revised())));
+        parts.extend(query.with_coordinates.then(|| position_reply(found.position, query.any.is_legacy())));
         if parts.len() == 1 { parts.remove(0) } else { Reply::Array(parts) }
     };
     bounded(search(&sorted, query)?.into_iter().map(shown)).map(Reply::Array)

@@ -3,6 +3,7 @@
 pub(crate) mod cost;
 pub(crate) mod footprint;
 pub(crate) mod geo;
+mod legacy;
 pub mod sort;
 
 use crate::collection::either;
@@ -33,8 +34,10 @@ pub(crate) fn event(write: &SelectionWrite) -> Event {
 
 pub(crate) fn read(state: &ShardState, read: &SelectionRead) -> Reply {
     either(match read {
-        SelectionRead::Positions { key, members } => geo::positions(state, key, members, false),
-        SelectionRead::RevisedPositions { key, members } => geo::positions(state, key, members, true),
+        SelectionRead::Positions { key, members } | SelectionRead::LegacyPositions { key, members } => {
+            let is_legacy = matches!(read, SelectionRead::LegacyPositions { .. });
+            geo::positions(state, key, members, is_legacy)
+        }
         SelectionRead::Hashes { key, members } => geo::hashes(state, key, members),
         SelectionRead::Distance { key, first, second, unit_m } => {
             geo::distance_of(state, key, first, second, *unit_m)

@@ -11,13 +11,13 @@ use storage::state::ShardState;
 
 pub(crate) fn effort(state: &ShardState, read: &SetRead) -> usize {
     match read {
-        SetRead::Members { key } | SetRead::OrderedMembers { key } => members(state, key),
+        SetRead::LegacyMembers { key } | SetRead::Members { key } => members(state, key),
         SetRead::AreMembers { members, .. } => members.len(),
         SetRead::RandomMember { key, count, .. } => drawn(state, key, *count),
-        SetRead::Scan { scan, .. } => scan.count as usize,
-        SetRead::WholeScan { key, scan } => scan_effort(members(state, key), scan.count),
-        SetRead::Combine { keys, .. }
-        | SetRead::OrderedCombine { keys, .. }
+        SetRead::LegacyScan { scan, .. } => scan.count as usize,
+        SetRead::Scan { key, scan } => scan_effort(members(state, key), scan.count),
+        SetRead::LegacyCombine { keys, .. }
+        | SetRead::Combine { keys, .. }
         | SetRead::InterCard { keys, .. } => keys.iter().map(|key| members(state, key)).sum(),
         SetRead::IsMember { .. } | SetRead::Card { .. } => 1,
     }
@@ -25,17 +25,17 @@ pub(crate) fn effort(state: &ShardState, read: &SetRead) -> usize {
 
 pub(crate) fn read_task(read: &SetRead) -> Task<'_> {
     match read {
-        SetRead::Combine { keys, operation } | SetRead::OrderedCombine { keys, operation } => {
+        SetRead::LegacyCombine { keys, operation } | SetRead::Combine { keys, operation } => {
             Task::Combines(keys, *operation, Combined::Read)
         }
         SetRead::InterCard { keys, limit } => {
             Task::Combines(keys, SetOperation::Intersection, Combined::counted(*limit))
         }
-        SetRead::Scan { key, scan } | SetRead::WholeScan { key, scan } => {
+        SetRead::LegacyScan { key, scan } | SetRead::Scan { key, scan } => {
             Task::ScansElements(key, scan.count, scan.pattern.as_ref())
         }
-        SetRead::Members { .. }
-        | SetRead::OrderedMembers { .. }
+        SetRead::LegacyMembers { .. }
+        | SetRead::Members { .. }
         | SetRead::IsMember { .. }
         | SetRead::AreMembers { .. }
         | SetRead::Card { .. }

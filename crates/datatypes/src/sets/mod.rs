@@ -4,8 +4,8 @@ pub(crate) mod cost;
 pub(crate) mod footprint;
 
 use crate::collection::{
-    Small, bounded, bounded_pops, bulk, check_combination_size, check_pop_size, count, either, look,
-    look_all, names_in, references, scan, store,
+    bounded, bounded_pops, bulk, check_combination_size, check_pop_size, count, either, look, look_all,
+    names_in, references, scan, store,
 };
 use crate::compact;
 use crate::random::SeededRandom;
@@ -61,10 +61,8 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
         Reply::Int(i64::from(set.is_some_and(|set| set.contains(member))))
     };
     match read {
-        SetRead::Members { key } => {
-            let set = look::<Set>(state, key)?;
-            bounded(set.as_deref().into_iter().flat_map(Set::iter).map(bulk)).map(Reply::Set)
-        }
+        SetRead::Members { key } => ordered(&look(state, key)?.unwrap_or_default()),
+        SetRead::LegacyMembers { key } => unordered(&look(state, key)?.unwrap_or_default()),
         SetRead::IsMember { key, member } => Ok(has(look(state, key)?.as_deref(), member)),
         SetRead::AreMembers { key, members } => {
             let set = look(state, key)?;
@@ -83,17 +81,15 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
             let indices = SeededRandom::new(*seed).indices(*count, set.len());
             bounded(indices.filter_map(|index| set.at(index).map(bulk))).map(Reply::Array)
         }
-        SetRead::Scan { key, scan: step } => scan_members(look(state, key)?.as_deref(), step, Small::InSteps),
-        SetRead::WholeScan { key, scan: step } => {
-            scan_members(look(state, key)?.as_deref(), step, Small::Whole)
-        }
-        SetRead::OrderedMembers { key } => ordered(&look(state, key)?.unwrap_or_default()),
-        SetRead::OrderedCombine { keys, operation } => {
-            ordered(&combined(&references(&look_all(state, keys)?), *operation)?)
+        SetRead::Scan { key, scan: step } | SetRead::LegacyScan { key, scan: step } => {
+            let is_legacy = matches!(read, SetRead::LegacyScan { .. });
+            scan_members(look(state, key)?.as_deref(), step, is_legacy)
         }
         SetRead::Combine { keys, operation } => {
-            let result = combined(&references(&look_all(state, keys)?), *operation)?;
-            bounded(result.iter().map(bulk)).map(Reply::Set)
+            ordered(&combined(&references(&look_all(state, keys)?), *operation)?)
+        }
+        SetRead::LegacyCombine { keys, operation } => {
+            unordered(&combined(&references(&look_all(state, keys)?), *operation)?)
         }
         SetRead::InterCard { keys, limit } => {
             let all = look_all(state, keys)?;
@@ -108,15 +104,18 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
 /// All members, and those of an intset in ascending order.
 fn ordered(set: &Set) -> Result<Reply, Reply> {
     match compact::intset(set) {
-        Some(ascending) => bounded(ascending.into_iter().map(bulk)),
-        None => bounded(set.iter().map(bulk)),
+        Some(ascending) => bounded(ascending.into_iter().map(bulk)).map(Reply::Set),
+        None => unordered(set),
     }
-    .map(Reply::Set)
 }
 
-fn scan_members(set: Option<&Set>, step: &ElementScan, small: Small) -> Result<Reply, Reply> {
+fn unordered(set: &Set) -> Result<Reply, Reply> {
+    bounded(set.iter().map(bulk)).map(Reply::Set)
+}
+
+fn scan_members(set: Option<&Set>, step: &ElementScan, is_legacy: bool) -> Result<Reply, Reply> {
     let whole = || {
-        if small != Small::Whole {
+        if is_legacy {
             return None;
         }
         let set = set?;

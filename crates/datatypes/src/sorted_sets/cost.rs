@@ -22,8 +22,10 @@ pub(crate) fn effort(state: &ShardState, read: &SortedSetRead) -> usize {
         }
         SortedSetRead::Range { key, query, .. } => selected_len(state, key, query),
         SortedSetRead::RandomMember { key, count, .. } => drawn(state, key, *count),
-        SortedSetRead::Scan { scan, .. } | SortedSetRead::RevisedScan { scan, .. } => scan.count as usize,
-        SortedSetRead::WholeScan { key, scan } | SortedSetRead::ScanNames { key, scan } => {
+        SortedSetRead::LegacyLongScan { scan, .. } | SortedSetRead::LegacyScan { scan, .. } => {
+            scan.count as usize
+        }
+        SortedSetRead::Scan { key, scan } | SortedSetRead::ScanNames { key, scan } => {
             scan_effort(members(state, key), scan.count)
         }
         SortedSetRead::Combine { combination, .. } => {
@@ -45,9 +47,9 @@ pub(crate) fn read_task(read: &SortedSetRead) -> Task<'_> {
         SortedSetRead::InterCard { keys, limit } => {
             Task::Combines(keys, SetOperation::Intersection, Combined::counted(*limit))
         }
-        SortedSetRead::Scan { key, scan }
-        | SortedSetRead::RevisedScan { key, scan }
-        | SortedSetRead::WholeScan { key, scan }
+        SortedSetRead::LegacyLongScan { key, scan }
+        | SortedSetRead::LegacyScan { key, scan }
+        | SortedSetRead::Scan { key, scan }
         | SortedSetRead::ScanNames { key, scan } => {
             Task::ScansElements(key, scan.count, scan.pattern.as_ref())
         }

@@ -6,7 +6,7 @@ pub(crate) mod footprint;
 pub mod unions;
 
 use crate::collection::{
-    Small, bounded, bounded_pairs, bounded_popped_pairs, bulk, count, either, look, names_in, scan, store,
+    bounded, bounded_pairs, bounded_popped_pairs, bulk, count, either, look, names_in, scan, store,
 };
 use crate::compact;
 use crate::lists::between;
@@ -107,17 +107,13 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
             let with = || Reply::Array(vec![rank.clone(), score(Some(sorted), member)]);
             Ok(if *with_score { with() } else { rank })
         }
-        SortedSetRead::Scan { key, scan: step } => {
-            scan_members(of(key)?.as_deref(), step, Some(|score| score.to_string()), Small::InSteps)
+        SortedSetRead::Scan { key, scan: step } | SortedSetRead::LegacyScan { key, scan: step } => {
+            let is_legacy = matches!(read, SortedSetRead::LegacyScan { .. });
+            scan_members(of(key)?.as_deref(), step, Some(shortest_text), is_legacy)
         }
-        SortedSetRead::RevisedScan { key, scan: step } => {
-            scan_members(of(key)?.as_deref(), step, Some(shortest_text), Small::InSteps)
-        }
-        SortedSetRead::WholeScan { key, scan: step } => {
-            scan_members(of(key)?.as_deref(), step, Some(shortest_text), Small::Whole)
-        }
-        SortedSetRead::ScanNames { key, scan: step } => {
-            scan_members(of(key)?.as_deref(), step, None, Small::Whole)
+        SortedSetRead::ScanNames { key, scan: step } => scan_members(of(key)?.as_deref(), step, None, false),
+        SortedSetRead::LegacyLongScan { key, scan: step } => {
+            scan_members(of(key)?.as_deref(), step, Some(|score| score.to_string()), true)
         }
         SortedSetRead::RandomMember { key, count: None, seed, .. } => {
             let sorted = of(key)?;
@@ -147,18 +143,15 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
     }
 }
 
-/// A scan shows scores as text in both protocol versions.
+/// A scan shows scores as text in both protocol versions. A legacy one never returns a set whole.
 fn scan_members(
     sorted: Option<&SortedSet>,
     step: &ElementScan,
     score_text: Option<fn(Score) -> String>,
-    small: Small,
+    is_legacy: bool,
 ) -> Result<Reply, Reply> {
-    let whole = || {
-        sorted
-            .filter(|it| small == Small::Whole && compact::fits_sorted_set(it))
-            .map(|it| it.iter().collect())
-    };
+    let whole =
+        || sorted.filter(|it| !is_legacy && compact::fits_sorted_set(it)).map(|it| it.iter().collect());
     let members = |position, count, max_bytes| Some(sorted?.scan(position, count, max_bytes));
     scan(
         step,

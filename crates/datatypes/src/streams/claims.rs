@@ -1,6 +1,6 @@
 //! The commands that take pending entries from their consumers: XCLAIM, XAUTOCLAIM and XNACK.
 //!
-//! A revised claim (`proto::ops::Flag`) records its consumer even if it finds nothing.
+//! A claim records its consumer even if it finds nothing, except in its legacy form.
 
 use super::groups::{edit_as_consumer, edit_group, of_both};
 use super::{id_reply, shown};
@@ -35,7 +35,7 @@ pub(super) fn claim(
     let ts = state.ts();
     let now_ms = ts.wall_ms();
     let (stream, group) = of_both(state, key, name, "")?;
-    let is_revised = options.only_ids.is_revised();
+    let is_legacy = options.only_ids.is_legacy();
     let at_ms = match options.delivered {
         Delivered::Now => None,
         Delivered::MsAgo(ms) => i64::try_from(now_ms).ok().and_then(|now| now.checked_sub(ms)),
@@ -54,7 +54,7 @@ pub(super) fn claim(
             continue;
         };
         // A repeated ID sees its earlier claim.
-        let earlier = if is_revised { taken.get(id) } else { None };
+        let earlier = if is_legacy { None } else { taken.get(id) };
         let repeated = earlier.map(|times| (now_ms - at_ms >= min_idle_ms, *times));
         let pending =
             repeated.or(given.map(|given| (given.claimable_in_ms(min_idle_ms, now_ms) == 0, given.times)));
@@ -62,7 +62,7 @@ pub(super) fn claim(
             continue;
         }
         let times =
-            pending.map_or(is_revised.into(), |(_, times)| times) + u64::from(!options.only_ids.is_on());
+            pending.map_or(u64::from(!is_legacy), |(_, times)| times) + u64::from(!options.only_ids.is_on());
         let reply = claimed(entry, options.only_ids);
         bytes += reply.weight_bytes();
         if bytes > Limit::Popped.of(MAX_POPPED_BYTES) {
@@ -72,13 +72,13 @@ pub(super) fn claim(
         taken.insert(*id, options.deliveries.unwrap_or(times));
     }
     let last = group.last.max(options.last);
-    if is_revised || !gone.is_empty() || !taken.is_empty() || last != group.last {
+    if !is_legacy || !gone.is_empty() || !taken.is_empty() || last != group.last {
         edit_as_consumer(state, key, name, consumer, |group| {
             group.last = last;
             for id in &gone {
                 group.remove_pending(*id);
             }
-            if is_revised || !taken.is_empty() {
+            if !is_legacy || !taken.is_empty() {
                 group.touch_consumer(consumer, now_ms, !taken.is_empty());
             }
             for (id, times) in &taken {
@@ -114,7 +114,7 @@ pub(super) fn auto_claim(
     let mut taken = Vec::new();
     let mut bytes = 0;
     let mut next = StreamId::ZERO;
-    let is_revised = only_ids.is_revised();
+    let is_legacy = only_ids.is_legacy();
     let looked_at = usize::try_from(most.saturating_mul(SCAN_FACTOR)).unwrap_or(usize::MAX);
     for (nth, given) in group.pending().range(group.place(from)..usize::MAX).enumerate() {
         let is_full = (gone.len() + taken.len()) as u64 >= most || bytes > MAX_POPPED_BYTES / 2;
@@ -133,12 +133,12 @@ pub(super) fn auto_claim(
             taken.push((given.id, given.times + u64::from(!only_ids.is_on())));
         }
     }
-    if is_revised || !gone.is_empty() || !taken.is_empty() {
+    if !is_legacy || !gone.is_empty() || !taken.is_empty() {
         edit_as_consumer(state, key, name, consumer, |group| {
             for id in &gone {
                 group.remove_pending(*id);
             }
-            if is_revised || !taken.is_empty() {
+            if !is_legacy || !taken.is_empty() {
                 group.touch_consumer(consumer, now_ms, !taken.is_empty());
             }
             for (id, times) in &taken {

@@ -41,7 +41,7 @@ pub(crate) fn effort(state: &ShardState, read: &StreamRead) -> usize {
             };
             keys.iter().zip(after).map(unread).sum()
         }
-        StreamRead::FullInfo { key, count } | StreamRead::RevisedFullInfo { key, count } => {
+        StreamRead::LegacyFullInfo { key, count } | StreamRead::FullInfo { key, count } => {
             let of_whole_group = |group: &Group| {
                 let lists = 1 + group.consumers().len();
                 lists + group.pending().len().min(lists.saturating_mul(at_most(*count)))
@@ -59,7 +59,7 @@ pub(crate) fn effort(state: &ShardState, read: &StreamRead) -> usize {
         StreamRead::PendingSummary { key, group } | StreamRead::Consumers { key, group } => {
             of_group(key, group, &|group| group.consumers().len())
         }
-        StreamRead::Groups { key } | StreamRead::RevisedGroups { key } => {
+        StreamRead::LegacyGroups { key } | StreamRead::Groups { key } => {
             of_stream(key, &|stream| stream.groups().len())
         }
         StreamRead::Len { .. } | StreamRead::LastIds { .. } | StreamRead::Info { .. } => 0,
@@ -91,11 +91,11 @@ pub(crate) fn read_task(read: &StreamRead) -> Task<'_> {
         | StreamRead::PendingSummary { .. }
         | StreamRead::Pending { .. }
         | StreamRead::Info { .. }
-        | StreamRead::FullInfo { .. }
-        | StreamRead::Groups { .. }
+        | StreamRead::LegacyFullInfo { .. }
+        | StreamRead::LegacyGroups { .. }
         | StreamRead::Consumers { .. }
-        | StreamRead::RevisedFullInfo { .. }
-        | StreamRead::RevisedGroups { .. } => Task::Bounded,
+        | StreamRead::FullInfo { .. }
+        | StreamRead::Groups { .. } => Task::Bounded,
     }
 }
 
@@ -124,7 +124,7 @@ pub(crate) fn write_task(write: &StreamWrite) -> Task<'_> {
         StreamWrite::Add { .. }
         | StreamWrite::Delete { .. }
         | StreamWrite::Trim { .. }
-        | StreamWrite::SetId { .. }
+        | StreamWrite::LegacySetId { .. }
         | StreamWrite::CreateGroup { .. }
         | StreamWrite::SetGroup { .. }
         | StreamWrite::DestroyGroup { .. }
@@ -132,8 +132,8 @@ pub(crate) fn write_task(write: &StreamWrite) -> Task<'_> {
         | StreamWrite::DeleteConsumer { .. }
         | StreamWrite::Acknowledge { .. }
         | StreamWrite::DeleteEx { .. }
-        | StreamWrite::RevisedSetId { .. }
-        | StreamWrite::RevisedSetCounters { .. }
+        | StreamWrite::SetId { .. }
+        | StreamWrite::SetCounters { .. }
         | StreamWrite::Release { .. } => Task::Bounded,
     }
 }
@@ -152,15 +152,15 @@ pub(crate) fn addition(write: &StreamWrite) -> Addition<'_> {
         }
         StreamWrite::Delete { .. }
         | StreamWrite::Trim { .. }
-        | StreamWrite::SetId { .. }
+        | StreamWrite::LegacySetId { .. }
         | StreamWrite::SetGroup { .. }
         | StreamWrite::DestroyGroup { .. }
         | StreamWrite::DeleteConsumer { .. }
         | StreamWrite::Acknowledge { .. }
         | StreamWrite::AutoClaim { .. }
         | StreamWrite::DeleteEx { .. }
-        | StreamWrite::RevisedSetId { .. }
-        | StreamWrite::RevisedSetCounters { .. }
+        | StreamWrite::SetId { .. }
+        | StreamWrite::SetCounters { .. }
         | StreamWrite::Release { .. } => Addition::Nothing,
     }
 }

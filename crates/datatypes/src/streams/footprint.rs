@@ -12,7 +12,7 @@ pub(crate) fn footprint(write: &StreamWrite) -> Footprint<'_> {
         | StreamWrite::Acknowledge { .. }
         | StreamWrite::Release { .. } => Footprint::of(Part::Value),
         StreamWrite::Add { .. }
-        | StreamWrite::SetId { .. }
+        | StreamWrite::LegacySetId { .. }
         | StreamWrite::CreateGroup { .. }
         | StreamWrite::SetGroup { .. }
         | StreamWrite::DestroyGroup { .. }
@@ -21,7 +21,7 @@ pub(crate) fn footprint(write: &StreamWrite) -> Footprint<'_> {
         | StreamWrite::ReadGroup { .. }
         | StreamWrite::Claim { .. }
         | StreamWrite::AutoClaim { .. }
-        | StreamWrite::RevisedSetId { .. }
-        | StreamWrite::RevisedSetCounters { .. } => Footprint::of(Part::Value).timed(),
+        | StreamWrite::SetId { .. }
+        | StreamWrite::SetCounters { .. } => Footprint::of(Part::Value).timed(),
     }
 }

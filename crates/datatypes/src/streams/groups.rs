@@ -2,10 +2,10 @@
 //!
 //! As in Redis, `WATCH` ignores these changes, so they are quiet edits.
 //!
-//! A revised read (`proto::ops::Flag`) records its consumer even if it finds nothing.
+//! A read records its consumer even if it finds nothing, except in its legacy form.
 
 use super::info::number;
-use super::{as_many_as_fit, id_reply, quietly_if, shown};
+use super::{as_many_as_fit, id_reply, legacy, quietly_if, shown};
 use crate::collection::{borrow, count};
 use crate::report::Event;
 use crate::writer::Writer;
@@ -193,16 +193,8 @@ pub(super) fn acknowledge(
     Ok(count(done))
 }
 
-/// Whether XDEL removed an entry at or after this ID. If so, the stream's counters cannot count the
-/// entries.
-fn has_gap_from(stream: &Stream, id: StreamId) -> bool {
-    let deleted = stream.counters().newest_deleted;
-    let first = stream.first().map(|entry| entry.id);
-    deleted != StreamId::ZERO && first.is_some_and(|first| first <= deleted) && id <= deleted
-}
-
-/// The number of entries up to this ID, if the counters determine it.
-fn entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
+/// The number of entries up to this ID, as far as the counters show it.
+pub(super) fn counted_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
     let counters = stream.counters();
     let len = stream.len() as u64;
     if counters.added == 0 {
@@ -221,10 +213,10 @@ fn entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
     }
 }
 
-/// Like `entries_up_to`, but unknown before a deleted entry.
-fn revised_entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
+/// The number of entries up to this ID, which is unknown before a deleted entry.
+fn entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
     let precedes_gap = !stream.is_empty() && id != StreamId::ZERO && id < stream.counters().newest_deleted;
-    if precedes_gap { None } else { entries_up_to(stream, id) }
+    if precedes_gap { None } else { counted_up_to(stream, id) }
 }
 
 /// Whether no entry at or after this ID was deleted.
@@ -233,26 +225,16 @@ fn is_intact_from(stream: &Stream, id: StreamId) -> bool {
     deleted == StreamId::ZERO || deleted < id
 }
 
-/// Like `lag`, without the entries that were trimmed before the group read them.
-pub(super) fn revised_lag(stream: &Stream, group: &Group) -> Option<u64> {
+/// The number of entries not yet delivered to a group, if known. Those that were trimmed before the
+/// group read them do not count.
+pub(super) fn lag(stream: &Stream, group: &Group) -> Option<u64> {
     let Some(first) = stream.first().map(|entry| entry.id) else { return Some(0) };
     if group.last < first && is_intact_from(stream, first) {
         return Some(stream.len() as u64);
     }
     let counted = if is_intact_from(stream, group.last) { group.read } else { None };
-    let read = counted.or_else(|| revised_entries_up_to(stream, group.last))?;
+    let read = counted.or_else(|| entries_up_to(stream, group.last))?;
     Some(stream.counters().added.saturating_sub(read))
-}
-
-/// The number of entries not yet delivered to a group, if known.
-pub(super) fn lag(stream: &Stream, group: &Group) -> Option<u64> {
-    let added = stream.counters().added;
-    let read = match group.read {
-        _ if added == 0 => Some(0),
-        Some(read) if !has_gap_from(stream, group.last) => Some(read),
-        _ => entries_up_to(stream, group.last),
-    };
-    read.map(|read| added.saturating_sub(read))
 }
 
 /// The consumer and options of an XREADGROUP.
@@ -348,9 +330,9 @@ fn read_new(
     let (stream, group) = of_both(state, key, reader.group, "")?;
     let first = group.last.next().map_or(stream.len(), |next| stream.place(next));
     let entries = as_many_as_fit(stream.range(first..usize::MAX).take(reader.most), left_bytes);
-    let is_revised = reader.no_ack.is_revised();
+    let is_legacy = reader.no_ack.is_legacy();
     if entries.is_empty() || left_bytes == 0 {
-        if is_revised {
+        if !is_legacy {
             edit_as_consumer(state, key, reader.group, reader.consumer, |group| {
                 group.touch_consumer(reader.consumer, ts.wall_ms(), false);
             });
@@ -361,18 +343,17 @@ fn read_new(
     let mut last = group.last;
     let oldest = stream.first().map(|entry| entry.id);
     for entry in &entries {
-        read = match (read, is_revised) {
-            (Some(read), false) if !has_gap_from(stream, entry.id) => Some(read + 1),
-            (Some(read), true) if Some(last) >= oldest && is_intact_from(stream, last) => Some(read + 1),
-            (_, false) => entries_up_to(stream, entry.id),
-            (_, true) => revised_entries_up_to(stream, entry.id),
+        read = match read {
+            _ if is_legacy => legacy::entries_read(stream, read, entry.id),
+            Some(read) if Some(last) >= oldest && is_intact_from(stream, last) => Some(read + 1),
+            Some(_) | None => entries_up_to(stream, entry.id),
         };
         last = entry.id;
     }
     let ids: Vec<StreamId> = entries.iter().map(|entry| entry.id).collect();
     let shown: Vec<Reply> = entries.into_iter().map(shown).collect();
     edit_as_consumer(state, key, reader.group, reader.consumer, |group| {
-        group.touch_consumer(reader.consumer, ts.wall_ms(), !(is_revised && reader.no_ack.is_on()));
+        group.touch_consumer(reader.consumer, ts.wall_ms(), is_legacy || !reader.no_ack.is_on());
         if !reader.no_ack.is_on() {
             for id in &ids {
                 group.deliver(*id, reader.consumer, ts.wall_ms(), 1);

@@ -9,6 +9,7 @@ pub(crate) mod draining;
 pub(crate) mod footprint;
 mod groups;
 mod info;
+mod legacy;
 mod trimming;
 
 use crate::collection::{borrow, bounded, count, either};
@@ -39,13 +40,13 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &StreamWrite) -> Reply {
             delete_each(state, key, group.as_deref(), ids, *references)
         }
         StreamWrite::Trim { key, trim } => cut(state, key, *trim),
-        StreamWrite::RevisedSetId { key, last, newest_deleted } => check_above_deleted(state, key, *last)
+        StreamWrite::SetId { key, last, newest_deleted } => check_above_deleted(state, key, *last)
             .and_then(|()| set_id(state, key, *last, None, *newest_deleted)),
-        StreamWrite::RevisedSetCounters { key, last, added, newest_deleted } => {
+        StreamWrite::SetCounters { key, last, added, newest_deleted } => {
             check_above_deleted(state, key, *last)
                 .and_then(|()| set_id(state, key, *last, Some(*added), *newest_deleted))
         }
-        StreamWrite::SetId { key, last, added, newest_deleted } => {
+        StreamWrite::LegacySetId { key, last, added, newest_deleted } => {
             set_id(state, key, *last, *added, *newest_deleted)
         }
         StreamWrite::CreateGroup { key, group, from, entries_read, make_stream } => {
@@ -95,10 +96,10 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Reply 
             keys.iter().map(last).collect::<Result<_, _>>().map(Reply::Array)
         }
         StreamRead::Info { key } => info::of_stream(state, key),
+        StreamRead::LegacyFullInfo { key, count } => info::full(state, key, *count, legacy::lag),
         StreamRead::FullInfo { key, count } => info::full(state, key, *count, groups::lag),
-        StreamRead::RevisedFullInfo { key, count } => info::full(state, key, *count, groups::revised_lag),
+        StreamRead::LegacyGroups { key } => info::of_groups(state, key, legacy::lag),
         StreamRead::Groups { key } => info::of_groups(state, key, groups::lag),
-        StreamRead::RevisedGroups { key } => info::of_groups(state, key, groups::revised_lag),
         StreamRead::Consumers { key, group } => info::of_consumers(state, now_ms, key, group),
         StreamRead::PendingSummary { key, group } => {
             groups::of_both(state, key, group, "").and_then(|(_, group)| info::summary(group))

@@ -40,7 +40,7 @@ fn excess(stream: &Stream, trim: Trim) -> usize {
     let allowed = all.min(at_most(trim.limit));
     let whole_nodes = ((in_first_node + allowed) / NODE_ENTRIES * NODE_ENTRIES).saturating_sub(in_first_node);
     let surplus_bytes = || stream.range(whole_nodes..allowed).map(EntryView::content_bytes).sum::<usize>();
-    if trim.roughly.is_revised() && surplus_bytes() >= NODE_BYTES { allowed } else { whole_nodes }
+    if !trim.roughly.is_legacy() && surplus_bytes() >= NODE_BYTES { allowed } else { whole_nodes }
 }
 
 /// Whether a trim may remove too many entries to free them at once.
@@ -242,7 +242,7 @@ mod tests {
         for ms in 1..=555 {
             stream.add(Entry::new(id(ms, 0), [].into_iter()));
         }
-        let trim = |kept, limit| Trim { kept: TrimStrategy::Newest(kept), roughly: true.into(), limit };
+        let trim = |kept, limit| Trim { kept: TrimStrategy::Newest(kept), roughly: Flag::LegacyOn, limit };
         assert_eq!((excess(&stream, trim(500, 0)), excess(&stream, trim(454, 0))), (0, 100));
         assert_eq!((excess(&stream, trim(0, 250)), excess(&stream, trim(0, 0))), (200, 500));
         let from = |ms| Trim { kept: TrimStrategy::From(id(ms, 0)), roughly: false.into(), limit: 0 };

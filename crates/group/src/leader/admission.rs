@@ -17,6 +17,7 @@ use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
+use proto::legacy;
 use proto::log::batch::{BatchId, SubBatch, SubBatchRejection};
 use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::log::tentative::{Operation, Origin};
@@ -273,7 +274,7 @@ impl Admitter<'_> {
             && forward.client.as_ref().is_none_or(|id| self.claim(id));
         self.sandbox = if keeps_sandbox { copy } else { None };
         let mut replacement = replacement.map(|done| Box::new(EntryAction::Atomic(Box::new(done))));
-        revise_flushes(replacement.as_deref_mut().unwrap_or(&mut forward.action));
+        legacy::flushes::update_action(replacement.as_deref_mut().unwrap_or(&mut forward.action));
         replacement.map_or(Admission::Propose, Admission::Replace)
     }
 
@@ -371,12 +372,7 @@ impl Admitter<'_> {
             None => self.turn.reset(),
         }
         self.locks.held = Some(held);
-        for effect in &mut sub_batch.effects {
-            effect.write.revise_flush();
-        }
-        for step in &mut sub_batch.steps {
-            step.revise_flush();
-        }
+        legacy::flushes::update_sub_batch(sub_batch);
         Admission::Propose
     }
 
@@ -384,18 +380,6 @@ impl Admitter<'_> {
         let (to, message) = vote_message(self.group, sub_batch, Err(why));
         self.outbox.send(to, message);
         Admission::Discard
-    }
-}
-
-/// Gives the flushes of an action the revised form.
-#[inline]
-fn revise_flushes(action: &mut EntryAction) {
-    if let EntryAction::Apply(write) = action {
-        write.revise_flush();
-    } else if let EntryAction::Atomic(transaction) = action {
-        for step in &mut transaction.steps {
-            step.revise_flush();
-        }
     }
 }
 

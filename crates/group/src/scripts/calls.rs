@@ -74,7 +74,6 @@ impl<'a, 'b> ScriptData<'a, 'b> {
             return Reply::error(ELSEWHERE);
         }
         let sandbox = &self.run.sandbox;
-        command.revise(sandbox.protocol);
         let conversion = Conversion::new(sandbox.lead, sandbox.at.wall_ms());
         let times = if conversion.is_needed() { conversion.command(&mut command) } else { None };
         let Some(step) = command.into_step() else {

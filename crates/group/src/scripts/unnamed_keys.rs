@@ -5,7 +5,7 @@ use super::Run;
 use bytes::Bytes;
 use datatypes::selections::sort;
 use proto::limits::MAX_SCRIPT_KEY_BYTES;
-use proto::ops::{KeyWrite, SortQuery, Step, Write};
+use proto::ops::{SortQuery, Step};
 use proto::request::script::Exceeded;
 use proto::scaling::Limit;
 use proto::values::database::Database;
@@ -52,7 +52,7 @@ impl Run<'_> {
                 self.charge_for(&result);
                 return result.reply;
             }
-            Step::Write(Write::Key(KeyWrite::FlushDatabase { database })) => Flush::Database(*database),
+            Step::Write(write) if let Some(database) = write.flushed_database() => Flush::Database(database),
             _ => Flush::All,
         };
         for key in self.looked_at.iter().filter(|key| flushed.deletes(key)) {

@@ -53,7 +53,7 @@ impl Conversion {
                 Some(ReplyTimes::Pending)
             }
             Read::Stream(StreamRead::Consumers { .. }) => Some(ReplyTimes::Consumers),
-            Read::Stream(StreamRead::FullInfo { .. } | StreamRead::RevisedFullInfo { .. }) => {
+            Read::Stream(StreamRead::LegacyFullInfo { .. } | StreamRead::FullInfo { .. }) => {
                 Some(ReplyTimes::FullStream)
             }
             _ => None,

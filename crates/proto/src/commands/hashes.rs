@@ -187,8 +187,7 @@ fn hstrlen(_: &Row, argv: &[Bytes]) -> ParseResult {
 fn hscan(_: &Row, argv: &[Bytes]) -> ParseResult {
     let key = argv[1].clone();
     let (scan, only_names) = element_scan_with(argv, "NOVALUES")?;
-    let scan = if only_names { HashRead::ScanNames { key, scan } } else { HashRead::Scan { key, scan } };
-    read(&argv[1], Read::Hash(scan))
+    read(&argv[1], Read::Hash(HashRead::Scan { key, scan, with_values: !only_names }))
 }
 
 fn hrandfield(_: &Row, argv: &[Bytes]) -> ParseResult {

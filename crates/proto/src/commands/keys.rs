@@ -446,8 +446,12 @@ fn watch(_: &Row, argv: &[Bytes]) -> ParseResult {
 
 fn object(row: &Row, argv: &[Bytes]) -> ParseResult {
     let subcommand = row.name.rsplit('|').next().expect("rsplit yields at least one part");
-    let subcommand = Bytes::from_static(subcommand.as_bytes());
-    read(&argv[2], Read::Key(KeyRead::Object { key: argv[2].clone(), subcommand }))
+    let key = argv[2].clone();
+    let object = match subcommand {
+        "encoding" => KeyRead::Encoding { key },
+        _ => KeyRead::Object { key, subcommand: Bytes::from_static(subcommand.as_bytes()) },
+    };
+    read(&argv[2], Read::Key(object))
 }
 
 fn memory_usage(_: &Row, argv: &[Bytes]) -> ParseResult {

@@ -315,7 +315,11 @@ fn xsetid(_: &Row, argv: &[Bytes]) -> ParseResult {
             _ => return Err(syntax()),
         }
     }
-    write(&argv[1], Write::Stream(StreamWrite::SetId { key, last, added, newest_deleted }))
+    let set = match added {
+        Some(added) => StreamWrite::SetCounters { key, last, added, newest_deleted },
+        None => StreamWrite::SetId { key, last, newest_deleted },
+    };
+    write(&argv[1], Write::Stream(set))
 }
 
 fn xlen(_: &Row, argv: &[Bytes]) -> ParseResult {

@@ -424,24 +424,3 @@ fn a_key_must_fit_the_database_that_it_goes_to() {
     }
     assert_eq!(error_of("move k 16"), "ERR DB index is out of range");
 }
-
-#[test]
-fn the_operations_of_a_transaction_are_revised() {
-    for line in ["zscan z 0", "xtrim s maxlen ~ 1", "xreadgroup group g c block 1 streams s >"] {
-        let original = Command::Transaction { watches: Vec::new(), commands: vec![command(line)] };
-        let mut revised = original.clone();
-        revised.revise(crate::peer::versions::Versions::OURS.oldest);
-        assert_ne!(revised, original);
-    }
-}
-
-#[test]
-fn an_operation_keeps_its_original_form_until_all_nodes_can_decode_the_revised_one() {
-    for line in ["xsetid s 5 entriesadded 7", "smembers s", "sunion a b", "sscan s 0", "hscan h 0 novalues"] {
-        for (protocol, is_revised) in [(13, false), (14, true)] {
-            let mut revised = command(line);
-            revised.revise(protocol);
-            assert_eq!(revised != command(line), is_revised, "{line} in protocol {protocol}");
-        }
-    }
-}

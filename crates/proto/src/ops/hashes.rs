@@ -133,17 +133,17 @@ pub enum HashRead {
     Exists { key: Bytes, field: Bytes },
     /// HSTRLEN.
     StrLen { key: Bytes, field: Bytes },
-    /// HSCAN.
-    Scan { key: Bytes, scan: ElementScan },
+    /// `Scan` with values that treats a small hash like any other.
+    LegacyScan { key: Bytes, scan: ElementScan },
     /// HRANDFIELD, with or without a count. With a negative one a field can be repeated. `seed`
     /// selects the fields.
     RandomField { key: Bytes, count: Option<i64>, with_values: bool, seed: u64 },
     /// HTTL and related commands.
     Ttl { key: Bytes, fields: Vec<Bytes>, unit: TtlUnit },
-    /// HSCAN with NOVALUES.
-    ScanNames { key: Bytes, scan: ElementScan },
-    /// `Scan` or `ScanNames` that returns a small hash whole.
-    WholeScan { key: Bytes, scan: ElementScan, with_values: bool },
+    /// `LegacyScan` without values.
+    LegacyScanNames { key: Bytes, scan: ElementScan },
+    /// HSCAN. It returns a small hash whole.
+    Scan { key: Bytes, scan: ElementScan, with_values: bool },
 }
 
 impl HashRead {
@@ -162,9 +162,9 @@ impl HashRead {
             | HashRead::Len { key }
             | HashRead::Exists { key, .. }
             | HashRead::StrLen { key, .. }
+            | HashRead::LegacyScan { key, .. }
+            | HashRead::LegacyScanNames { key, .. }
             | HashRead::Scan { key, .. }
-            | HashRead::ScanNames { key, .. }
-            | HashRead::WholeScan { key, .. }
             | HashRead::Ttl { key, .. }
             | HashRead::RandomField { key, .. } => key,
         }
@@ -181,9 +181,9 @@ impl HashRead {
             | HashRead::Values { key }
             | HashRead::Len { key }
             | HashRead::RandomField { key, .. } => key.len(),
-            HashRead::Scan { key, scan: step }
-            | HashRead::ScanNames { key, scan: step }
-            | HashRead::WholeScan { key, scan: step, .. } => key.len() + step.payload_bytes(),
+            HashRead::LegacyScan { key, scan: step }
+            | HashRead::LegacyScanNames { key, scan: step }
+            | HashRead::Scan { key, scan: step, .. } => key.len() + step.payload_bytes(),
         }
     }
 
@@ -196,10 +196,10 @@ impl HashRead {
             | HashRead::Keys { .. }
             | HashRead::Values { .. }
             | HashRead::StrLen { .. }
-            | HashRead::Scan { .. }
+            | HashRead::LegacyScan { .. }
             | HashRead::RandomField { .. }
-            | HashRead::ScanNames { .. }
-            | HashRead::WholeScan { .. } => false,
+            | HashRead::LegacyScanNames { .. }
+            | HashRead::Scan { .. } => false,
         }
     }
 }

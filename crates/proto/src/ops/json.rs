@@ -149,19 +149,6 @@ impl JsonEdit {
 }
 
 impl JsonWrite {
-    /// Gives its paths their revised form, in which filters select what they do in Redis.
-    pub fn revise(&mut self) {
-        match self {
-            JsonWrite::Edit { edit, .. } => edit.path.revise(),
-            JsonWrite::MSet { values, .. } => {
-                for (path, _) in values {
-                    path.revise();
-                }
-            }
-            JsonWrite::Put { .. } => {}
-        }
-    }
-
     fn path_bytes(&self) -> usize {
         match self {
             JsonWrite::Edit { edit, .. } => edit.path.allocated_bytes(),
@@ -247,17 +234,6 @@ pub enum JsonProperty {
 }
 
 impl JsonRead {
-    pub(super) fn revise(&mut self) {
-        match self {
-            JsonRead::Get { paths, .. } => {
-                for path in paths {
-                    path.revise();
-                }
-            }
-            JsonRead::MGet { path, .. } | JsonRead::Inspect { path, .. } => path.revise(),
-        }
-    }
-
     fn path_bytes(&self) -> usize {
         match self {
             JsonRead::Get { paths, .. } => paths.iter().map(Path::allocated_bytes).sum(),

@@ -106,14 +106,14 @@ pub enum KeyWrite {
     Copy { from: Bytes, to: Bytes, replace: bool },
     /// FLUSHALL: every key of this shard, of all databases.
     Flush,
-    /// FLUSHDB: every key of this database in this shard.
-    FlushDatabase { database: Database },
+    /// `FlushDatabase` that leaves tombstones if the shard has other databases.
+    LegacyFlushDatabase { database: Database },
     /// Replaces a key with a value and expiry in the encoding of [`KeyRead::Items`].
     Restore { key: Bytes, item: Bytes },
     /// MOVE. The keys are the stored names in both databases.
     Move { from: Bytes, to: Bytes },
-    /// The revised FLUSHDB, which leaves no tombstones, even if the shard has other databases.
-    RevisedFlushDatabase { database: Database },
+    /// FLUSHDB: every key of this database in this shard.
+    FlushDatabase { database: Database },
     /// A write of any type that refers to uploads. It is completed before it is applied.
     Uploaded(Box<UploadedWrite>),
     /// RESTORE of a large value in a transaction.
@@ -134,7 +134,7 @@ impl KeyWrite {
             KeyWrite::Rename { from, to, .. }
             | KeyWrite::Copy { from, to, .. }
             | KeyWrite::Move { from, to } => WriteScope::FromTo(from, to),
-            KeyWrite::Flush | KeyWrite::FlushDatabase { .. } | KeyWrite::RevisedFlushDatabase { .. } => {
+            KeyWrite::Flush | KeyWrite::LegacyFlushDatabase { .. } | KeyWrite::FlushDatabase { .. } => {
                 WriteScope::Shard
             }
         }
@@ -150,7 +150,7 @@ impl KeyWrite {
             KeyWrite::Rename { from, to, .. }
             | KeyWrite::Copy { from, to, .. }
             | KeyWrite::Move { from, to } => from.len() + to.len(),
-            KeyWrite::Flush | KeyWrite::FlushDatabase { .. } | KeyWrite::RevisedFlushDatabase { .. } => 0,
+            KeyWrite::Flush | KeyWrite::LegacyFlushDatabase { .. } | KeyWrite::FlushDatabase { .. } => 0,
             KeyWrite::Restore { key, item } => key.len() + item.len(),
             KeyWrite::Uploaded(uploaded) => uploaded.write.weight_bytes() + 40 * uploaded.values.len(),
             KeyWrite::Create(creation) => creation.payload_bytes(),
@@ -167,8 +167,8 @@ impl KeyWrite {
             | KeyWrite::Rename { .. }
             | KeyWrite::Copy { .. }
             | KeyWrite::Flush
+            | KeyWrite::LegacyFlushDatabase { .. }
             | KeyWrite::FlushDatabase { .. }
-            | KeyWrite::RevisedFlushDatabase { .. }
             | KeyWrite::Restore { .. }
             | KeyWrite::Create(_)
             | KeyWrite::Move { .. } => true,
@@ -190,8 +190,8 @@ impl KeyWrite {
             | KeyWrite::Rename { .. }
             | KeyWrite::Copy { .. }
             | KeyWrite::Flush
+            | KeyWrite::LegacyFlushDatabase { .. }
             | KeyWrite::FlushDatabase { .. }
-            | KeyWrite::RevisedFlushDatabase { .. }
             | KeyWrite::Restore { .. }
             | KeyWrite::Move { .. }
             | KeyWrite::Create(_)
@@ -209,7 +209,8 @@ pub enum KeyRead {
     Type { key: Bytes },
     /// TTL, PTTL, EXPIRETIME, PEXPIRETIME.
     Ttl { key: Bytes, unit: TtlUnit },
-    /// OBJECT ENCODING | REFCOUNT | IDLETIME | FREQ (the subcommand in lower case).
+    /// OBJECT REFCOUNT | IDLETIME | FREQ (the subcommand in lower case). With `encoding`, it is the
+    /// legacy form of `Encoding`.
     Object { key: Bytes, subcommand: Bytes },
     /// MEMORY USAGE, in bytes.
     MemoryUsage { key: Bytes },
@@ -238,8 +239,8 @@ pub enum KeyRead {
     /// The state of these keys, for a cross-shard command. For each key: `[version or Nil, newest
     /// deletion in its slot, time of the state, item or Nil]`.
     Items { keys: Vec<Bytes>, part: ItemPart },
-    /// The revised OBJECT ENCODING, with the names of Redis 7.4.
-    RevisedEncoding { key: Bytes },
+    /// OBJECT ENCODING.
+    Encoding { key: Bytes },
 }
 
 impl KeyRead {
@@ -251,7 +252,7 @@ impl KeyRead {
             KeyRead::Type { key }
             | KeyRead::Ttl { key, .. }
             | KeyRead::Object { key, .. }
-            | KeyRead::RevisedEncoding { key }
+            | KeyRead::Encoding { key }
             | KeyRead::MemoryUsage { key }
             | KeyRead::Conflicts { key } => ReadScope::one(key),
             KeyRead::Count
@@ -270,7 +271,7 @@ impl KeyRead {
             KeyRead::Type { key }
             | KeyRead::Ttl { key, .. }
             | KeyRead::Object { key, .. }
-            | KeyRead::RevisedEncoding { key }
+            | KeyRead::Encoding { key }
             | KeyRead::MemoryUsage { key }
             | KeyRead::Conflicts { key } => key.len(),
             KeyRead::Keys { pattern } | KeyRead::Database { read: KeySpaceRead::Keys { pattern }, .. } => {
@@ -303,7 +304,7 @@ impl KeyRead {
             | KeyRead::Versions { .. }
             | KeyRead::Database { .. }
             | KeyRead::Items { .. }
-            | KeyRead::RevisedEncoding { .. } => false,
+            | KeyRead::Encoding { .. } => false,
         }
     }
 }

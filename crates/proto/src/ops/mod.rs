@@ -10,6 +10,9 @@
 //!
 //! Each type's file classifies its operations without a default case: their keys (`scope`), size
 //! (`weight`), reply size (`reply_size`) and semantics at the weak levels (`effects`).
+//!
+//! A variant whose name begins with `Legacy` is an earlier form of another one. No parser builds it
+//! (`crate::legacy::forms`).
 
 /// Evaluates an expression for the operation in a [`Write`] or a [`Read`], whatever its type.
 macro_rules! for_type {
@@ -34,6 +37,7 @@ mod additions;
 mod bitmaps;
 mod creation;
 mod effects;
+mod flag;
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod hashes;
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
@@ -43,7 +47,6 @@ mod keys;
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod lists;
 mod reply_size;
-mod revisions;
 mod scope;
 mod seed;
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
@@ -62,11 +65,11 @@ mod weight;
 pub use bitmaps::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWrite, Overflow};
 pub use creation::{Content, Creation};
 pub use effects::WeakSemantics;
+pub use flag::{Flag, NoOptions};
 pub use hashes::{HashRead, HashWrite};
 pub use json::{JsonChange, JsonEdit, JsonFormat, JsonProperty, JsonRead, JsonWrite};
 pub use keys::{ExpireCondition, ItemPart, KeyRead, KeySpaceRead, KeyWrite, TtlUnit, TypeFilter};
 pub use lists::{End, ListRead, ListWrite};
-pub use revisions::{Flag, NoOptions};
 pub use scope::{
     ReadScope, WriteScope, has_keys, keys_of_read, keys_of_step, keys_of_write, scope_of, single_key,
 };
@@ -147,7 +150,7 @@ impl Write {
     /// The database of a FLUSHDB, in either form.
     #[inline]
     pub fn flushed_database(&self) -> Option<Database> {
-        let Write::Key(KeyWrite::FlushDatabase { database } | KeyWrite::RevisedFlushDatabase { database }) =
+        let Write::Key(KeyWrite::LegacyFlushDatabase { database } | KeyWrite::FlushDatabase { database }) =
             self
         else {
             return None;

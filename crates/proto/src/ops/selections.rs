@@ -40,7 +40,7 @@ pub struct GeoQuery {
     /// COUNT; 0: all.
     pub count: u64,
     /// ANY: the first that are found, not the nearest.
-    /// A revised search includes the edges of the map, and returns coordinates as doubles.
+    /// A legacy search omits the edges of the map, and returns coordinates as text.
     pub any: Flag,
     pub with_distance: bool,
     pub with_coordinates: bool,
@@ -75,8 +75,8 @@ pub enum SelectionWrite {
 /// A geospatial read or a sort.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum SelectionRead {
-    /// GEOPOS.
-    Positions { key: Bytes, members: Vec<Bytes> },
+    /// `Positions` with coordinates as text.
+    LegacyPositions { key: Bytes, members: Vec<Bytes> },
     /// GEOHASH.
     Hashes { key: Bytes, members: Vec<Bytes> },
     /// GEODIST, in units of `unit_m` metres.
@@ -85,8 +85,8 @@ pub enum SelectionRead {
     GeoSearch { key: Bytes, query: Box<GeoQuery> },
     /// SORT.
     Sorted { key: Bytes, query: Box<SortQuery> },
-    /// `Positions` with coordinates as doubles.
-    RevisedPositions { key: Bytes, members: Vec<Bytes> },
+    /// GEOPOS.
+    Positions { key: Bytes, members: Vec<Bytes> },
 }
 
 impl GeoQuery {
@@ -148,8 +148,8 @@ impl SelectionRead {
     /// The key that it reads.
     pub fn key(&self) -> &Bytes {
         match self {
-            SelectionRead::Positions { key, .. }
-            | SelectionRead::RevisedPositions { key, .. }
+            SelectionRead::LegacyPositions { key, .. }
+            | SelectionRead::Positions { key, .. }
             | SelectionRead::Hashes { key, .. }
             | SelectionRead::Distance { key, .. }
             | SelectionRead::GeoSearch { key, .. }
@@ -161,19 +161,19 @@ impl SelectionRead {
         match self {
             // The elements may name any key.
             SelectionRead::Sorted { query, .. } if query.reads_other_keys() => ReadScope::KeySpace,
-            SelectionRead::Positions { .. }
+            SelectionRead::LegacyPositions { .. }
             | SelectionRead::Hashes { .. }
             | SelectionRead::Distance { .. }
             | SelectionRead::GeoSearch { .. }
             | SelectionRead::Sorted { .. }
-            | SelectionRead::RevisedPositions { .. } => ReadScope::one(self.key()),
+            | SelectionRead::Positions { .. } => ReadScope::one(self.key()),
         }
     }
 
     pub(super) fn payload_bytes(&self) -> usize {
         let arguments = match self {
-            SelectionRead::Positions { members, .. }
-            | SelectionRead::RevisedPositions { members, .. }
+            SelectionRead::LegacyPositions { members, .. }
+            | SelectionRead::Positions { members, .. }
             | SelectionRead::Hashes { members, .. } => all(members),
             SelectionRead::Distance { first, second, .. } => first.len() + second.len(),
             SelectionRead::GeoSearch { query, .. } => query.payload_bytes(),
@@ -184,12 +184,12 @@ impl SelectionRead {
 
     pub(super) fn has_small_reply(&self) -> bool {
         match self {
-            SelectionRead::Positions { .. }
+            SelectionRead::LegacyPositions { .. }
             | SelectionRead::Hashes { .. }
             | SelectionRead::Distance { .. }
             | SelectionRead::GeoSearch { .. }
             | SelectionRead::Sorted { .. }
-            | SelectionRead::RevisedPositions { .. } => false,
+            | SelectionRead::Positions { .. } => false,
         }
     }
 }

@@ -79,8 +79,8 @@ impl SetWrite {
 /// A read of sets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum SetRead {
-    /// SMEMBERS.
-    Members { key: Bytes },
+    /// `Members` in the order of storage.
+    LegacyMembers { key: Bytes },
     /// SISMEMBER.
     IsMember { key: Bytes, member: Bytes },
     /// SMISMEMBER.
@@ -90,50 +90,50 @@ pub enum SetRead {
     /// SRANDMEMBER, with or without a count. With a negative one a member can be repeated. `seed`
     /// selects the members.
     RandomMember { key: Bytes, count: Option<i64>, seed: u64 },
-    /// SSCAN.
-    Scan { key: Bytes, scan: ElementScan },
-    /// SINTER, SUNION, SDIFF; all keys in one shard.
-    Combine { keys: Vec<Bytes>, operation: SetOperation },
+    /// `Scan` that treats a small set like any other.
+    LegacyScan { key: Bytes, scan: ElementScan },
+    /// `Combine` in the order of storage.
+    LegacyCombine { keys: Vec<Bytes>, operation: SetOperation },
     /// SINTERCARD; all keys in one shard. `limit` 0 means no limit.
     InterCard { keys: Vec<Bytes>, limit: u64 },
-    /// `Members` with a small set of integers in ascending order.
-    OrderedMembers { key: Bytes },
-    /// `Combine` with a small result of integers in ascending order.
-    OrderedCombine { keys: Vec<Bytes>, operation: SetOperation },
-    /// `Scan` that returns a small set whole, and integers in ascending order.
-    WholeScan { key: Bytes, scan: ElementScan },
+    /// SMEMBERS. A small set of integers is in ascending order.
+    Members { key: Bytes },
+    /// SINTER, SUNION, SDIFF; all keys in one shard. The result has the order of `Members`.
+    Combine { keys: Vec<Bytes>, operation: SetOperation },
+    /// SSCAN. It returns a small set whole, in the order of `Members`.
+    Scan { key: Bytes, scan: ElementScan },
 }
 
 impl SetRead {
     pub(super) fn scope(&self) -> ReadScope<'_> {
         match self {
-            SetRead::Members { key }
-            | SetRead::OrderedMembers { key }
+            SetRead::LegacyMembers { key }
+            | SetRead::Members { key }
             | SetRead::IsMember { key, .. }
             | SetRead::AreMembers { key, .. }
             | SetRead::Card { key }
             | SetRead::RandomMember { key, .. }
-            | SetRead::Scan { key, .. }
-            | SetRead::WholeScan { key, .. } => ReadScope::one(key),
-            SetRead::Combine { keys, .. }
-            | SetRead::OrderedCombine { keys, .. }
+            | SetRead::LegacyScan { key, .. }
+            | SetRead::Scan { key, .. } => ReadScope::one(key),
+            SetRead::LegacyCombine { keys, .. }
+            | SetRead::Combine { keys, .. }
             | SetRead::InterCard { keys, .. } => ReadScope::Keys(keys),
         }
     }
 
     pub(super) fn payload_bytes(&self) -> usize {
         match self {
-            SetRead::Members { key }
-            | SetRead::OrderedMembers { key }
+            SetRead::LegacyMembers { key }
+            | SetRead::Members { key }
             | SetRead::Card { key }
             | SetRead::RandomMember { key, .. } => key.len(),
             SetRead::IsMember { key, member } => key.len() + member.len(),
             SetRead::AreMembers { key, members } => key.len() + all(members),
-            SetRead::Scan { key, scan: step } | SetRead::WholeScan { key, scan: step } => {
+            SetRead::LegacyScan { key, scan: step } | SetRead::Scan { key, scan: step } => {
                 key.len() + step.payload_bytes()
             }
-            SetRead::Combine { keys, .. }
-            | SetRead::OrderedCombine { keys, .. }
+            SetRead::LegacyCombine { keys, .. }
+            | SetRead::Combine { keys, .. }
             | SetRead::InterCard { keys, .. } => all(keys),
         }
     }
@@ -141,13 +141,13 @@ impl SetRead {
     pub(super) fn has_small_reply(&self) -> bool {
         match self {
             SetRead::IsMember { .. } | SetRead::AreMembers { .. } | SetRead::Card { .. } => true,
-            SetRead::Members { .. }
-            | SetRead::OrderedMembers { .. }
+            SetRead::LegacyMembers { .. }
+            | SetRead::Members { .. }
             | SetRead::RandomMember { .. }
+            | SetRead::LegacyScan { .. }
             | SetRead::Scan { .. }
-            | SetRead::WholeScan { .. }
+            | SetRead::LegacyCombine { .. }
             | SetRead::Combine { .. }
-            | SetRead::OrderedCombine { .. }
             | SetRead::InterCard { .. } => false,
         }
     }

@@ -264,8 +264,8 @@ pub enum SortedSetRead {
     Range { key: Bytes, query: RangeQuery, with_scores: bool },
     /// ZRANK, ZREVRANK.
     Rank { key: Bytes, member: Bytes, reverse: bool, with_score: bool },
-    /// ZSCAN.
-    Scan { key: Bytes, scan: ElementScan },
+    /// `LegacyScan` with scores in the text of Redis 7.0.
+    LegacyLongScan { key: Bytes, scan: ElementScan },
     /// ZRANDMEMBER, with or without a count. With a negative one a member can be repeated. `seed`
     /// selects the members.
     RandomMember { key: Bytes, count: Option<i64>, with_scores: bool, seed: u64 },
@@ -273,11 +273,11 @@ pub enum SortedSetRead {
     Combine { combination: Combination, with_scores: bool },
     /// ZINTERCARD; all keys in one shard. `limit` 0 means no limit.
     InterCard { keys: Vec<Bytes>, limit: u64 },
-    /// `Scan` with scores in their shortest form.
-    RevisedScan { key: Bytes, scan: ElementScan },
-    /// `RevisedScan` that returns a small sorted set whole, in the order of scores.
-    WholeScan { key: Bytes, scan: ElementScan },
-    /// `WholeScan` with NOSCORES.
+    /// `Scan` that treats a small sorted set like any other.
+    LegacyScan { key: Bytes, scan: ElementScan },
+    /// ZSCAN. It returns a small sorted set whole, in the order of scores.
+    Scan { key: Bytes, scan: ElementScan },
+    /// ZSCAN with NOSCORES.
     ScanNames { key: Bytes, scan: ElementScan },
 }
 
@@ -290,9 +290,9 @@ impl SortedSetRead {
             | SortedSetRead::Count { key, .. }
             | SortedSetRead::Range { key, .. }
             | SortedSetRead::Rank { key, .. }
+            | SortedSetRead::LegacyLongScan { key, .. }
+            | SortedSetRead::LegacyScan { key, .. }
             | SortedSetRead::Scan { key, .. }
-            | SortedSetRead::RevisedScan { key, .. }
-            | SortedSetRead::WholeScan { key, .. }
             | SortedSetRead::ScanNames { key, .. }
             | SortedSetRead::RandomMember { key, .. } => ReadScope::one(key),
             SortedSetRead::Combine { combination, .. } => ReadScope::Keys(&combination.keys),
@@ -309,9 +309,9 @@ impl SortedSetRead {
             SortedSetRead::Card { key } | SortedSetRead::RandomMember { key, .. } => key.len(),
             SortedSetRead::Count { key, range: of } => key.len() + of.payload_bytes(),
             SortedSetRead::Range { key, query, .. } => key.len() + query.range.payload_bytes(),
-            SortedSetRead::Scan { key, scan: step }
-            | SortedSetRead::RevisedScan { key, scan: step }
-            | SortedSetRead::WholeScan { key, scan: step }
+            SortedSetRead::LegacyLongScan { key, scan: step }
+            | SortedSetRead::LegacyScan { key, scan: step }
+            | SortedSetRead::Scan { key, scan: step }
             | SortedSetRead::ScanNames { key, scan: step } => key.len() + step.payload_bytes(),
             SortedSetRead::Combine { combination, .. } => {
                 all(&combination.keys) + combination.weights.len() * 8
@@ -328,12 +328,12 @@ impl SortedSetRead {
             | SortedSetRead::Count { .. }
             | SortedSetRead::Rank { .. } => true,
             SortedSetRead::Range { .. }
-            | SortedSetRead::Scan { .. }
+            | SortedSetRead::LegacyLongScan { .. }
             | SortedSetRead::RandomMember { .. }
             | SortedSetRead::Combine { .. }
             | SortedSetRead::InterCard { .. }
-            | SortedSetRead::RevisedScan { .. }
-            | SortedSetRead::WholeScan { .. }
+            | SortedSetRead::LegacyScan { .. }
+            | SortedSetRead::Scan { .. }
             | SortedSetRead::ScanNames { .. } => false,
         }
     }

@@ -38,8 +38,8 @@ pub enum TrimStrategy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trim {
     pub kept: TrimStrategy,
-    /// `~`: approximate trimming, which can keep more. Revised, it bounds the bytes of the surplus.
-    /// The added option is DELREF or ACKED.
+    /// `~`: approximate trimming, which can keep more. A legacy trim does not bound the bytes of
+    /// the surplus. The added option is DELREF or ACKED.
     pub roughly: Flag<References>,
     /// LIMIT: the maximum number of entries to remove. 0 means no limit.
     pub limit: u64,
@@ -117,8 +117,8 @@ pub enum StreamWrite {
     Delete { key: Bytes, ids: Vec<StreamId> },
     /// XTRIM.
     Trim { key: Bytes, trim: Trim },
-    /// XSETID, with ENTRIESADDED and MAXDELETEDID.
-    SetId { key: Bytes, last: StreamId, added: Option<u64>, newest_deleted: Option<StreamId> },
+    /// `SetId` or `SetCounters` that accepts an ID below that of a deleted entry.
+    LegacySetId { key: Bytes, last: StreamId, added: Option<u64>, newest_deleted: Option<StreamId> },
     /// XGROUP CREATE, with MKSTREAM (`make_stream`).
     CreateGroup { key: Bytes, group: Bytes, from: StreamCursor, entries_read: Option<u64>, make_stream: bool },
     /// XGROUP SETID.
@@ -162,10 +162,10 @@ pub enum StreamWrite {
     },
     /// XDELEX, or XACKDEL if it has a group.
     DeleteEx { key: Bytes, group: Option<Bytes>, ids: Vec<StreamId>, references: References },
-    /// The revised XSETID, which also rejects an ID below that of a deleted entry.
-    RevisedSetId { key: Bytes, last: StreamId, newest_deleted: Option<StreamId> },
-    /// The revised XSETID with ENTRIESADDED, from `Versions::REVISED_XSETID` on.
-    RevisedSetCounters { key: Bytes, last: StreamId, added: u64, newest_deleted: Option<StreamId> },
+    /// XSETID, with MAXDELETEDID.
+    SetId { key: Bytes, last: StreamId, newest_deleted: Option<StreamId> },
+    /// XSETID with ENTRIESADDED.
+    SetCounters { key: Bytes, last: StreamId, added: u64, newest_deleted: Option<StreamId> },
     /// XNACK. With `force`, it also releases entries that are not pending.
     Release { key: Bytes, group: Bytes, ids: Vec<StreamId>, deliveries: Deliveries, force: bool },
 }
@@ -176,7 +176,7 @@ impl StreamWrite {
             StreamWrite::Add { key, .. }
             | StreamWrite::Delete { key, .. }
             | StreamWrite::Trim { key, .. }
-            | StreamWrite::SetId { key, .. }
+            | StreamWrite::LegacySetId { key, .. }
             | StreamWrite::CreateGroup { key, .. }
             | StreamWrite::SetGroup { key, .. }
             | StreamWrite::DestroyGroup { key, .. }
@@ -187,8 +187,8 @@ impl StreamWrite {
             | StreamWrite::Claim { key, .. }
             | StreamWrite::AutoClaim { key, .. }
             | StreamWrite::DeleteEx { key, .. }
-            | StreamWrite::RevisedSetId { key, .. }
-            | StreamWrite::RevisedSetCounters { key, .. } => WriteScope::Key(key),
+            | StreamWrite::SetId { key, .. }
+            | StreamWrite::SetCounters { key, .. } => WriteScope::Key(key),
             StreamWrite::ReadGroup { keys, .. } => match &keys[..] {
                 [key] => WriteScope::Key(key),
                 keys => WriteScope::AnyOf(keys),
@@ -204,9 +204,9 @@ impl StreamWrite {
                 group.as_ref().map_or(0, Bytes::len) + ids.len() * ID_BYTES
             }
             StreamWrite::Trim { .. }
+            | StreamWrite::LegacySetId { .. }
             | StreamWrite::SetId { .. }
-            | StreamWrite::RevisedSetId { .. }
-            | StreamWrite::RevisedSetCounters { .. } => 0,
+            | StreamWrite::SetCounters { .. } => 0,
             StreamWrite::CreateGroup { group, .. }
             | StreamWrite::SetGroup { group, .. }
             | StreamWrite::DestroyGroup { group, .. } => group.len(),
@@ -233,7 +233,7 @@ impl StreamWrite {
             | StreamWrite::Trim { .. }
             | StreamWrite::Acknowledge { .. }
             | StreamWrite::DeleteEx { .. } => true,
-            StreamWrite::SetId { .. }
+            StreamWrite::LegacySetId { .. }
             | StreamWrite::CreateGroup { .. }
             | StreamWrite::SetGroup { .. }
             | StreamWrite::DestroyGroup { .. }
@@ -243,8 +243,8 @@ impl StreamWrite {
             | StreamWrite::Claim { .. }
             | StreamWrite::AutoClaim { .. }
             | StreamWrite::Release { .. }
-            | StreamWrite::RevisedSetId { .. }
-            | StreamWrite::RevisedSetCounters { .. } => false,
+            | StreamWrite::SetId { .. }
+            | StreamWrite::SetCounters { .. } => false,
         }
     }
 
@@ -254,7 +254,7 @@ impl StreamWrite {
             StreamWrite::Add { .. }
             | StreamWrite::Delete { .. }
             | StreamWrite::Trim { .. }
-            | StreamWrite::SetId { .. }
+            | StreamWrite::LegacySetId { .. }
             | StreamWrite::CreateGroup { .. }
             | StreamWrite::SetGroup { .. }
             | StreamWrite::DestroyGroup { .. }
@@ -265,8 +265,8 @@ impl StreamWrite {
             | StreamWrite::Claim { .. }
             | StreamWrite::AutoClaim { .. }
             | StreamWrite::DeleteEx { .. }
-            | StreamWrite::RevisedSetId { .. }
-            | StreamWrite::RevisedSetCounters { .. }
+            | StreamWrite::SetId { .. }
+            | StreamWrite::SetCounters { .. }
             | StreamWrite::Release { .. } => None,
         }
     }
@@ -297,16 +297,16 @@ pub enum StreamRead {
     },
     /// XINFO STREAM.
     Info { key: Bytes },
+    /// `FullInfo` whose lag also counts trimmed entries.
+    LegacyFullInfo { key: Bytes, count: u64 },
+    /// `Groups` whose lag also counts trimmed entries.
+    LegacyGroups { key: Bytes },
+    /// XINFO CONSUMERS.
+    Consumers { key: Bytes, group: Bytes },
     /// XINFO STREAM FULL. `count` 0: all.
     FullInfo { key: Bytes, count: u64 },
     /// XINFO GROUPS.
     Groups { key: Bytes },
-    /// XINFO CONSUMERS.
-    Consumers { key: Bytes, group: Bytes },
-    /// `FullInfo` with a lag that accounts for trimmed entries.
-    RevisedFullInfo { key: Bytes, count: u64 },
-    /// `Groups` with such a lag.
-    RevisedGroups { key: Bytes },
 }
 
 impl StreamRead {
@@ -319,10 +319,10 @@ impl StreamRead {
             | StreamRead::PendingSummary { key, .. }
             | StreamRead::Pending { key, .. }
             | StreamRead::Info { key }
-            | StreamRead::FullInfo { key, .. }
+            | StreamRead::LegacyFullInfo { key, .. }
+            | StreamRead::LegacyGroups { key }
             | StreamRead::Groups { key }
-            | StreamRead::RevisedGroups { key }
-            | StreamRead::RevisedFullInfo { key, .. }
+            | StreamRead::FullInfo { key, .. }
             | StreamRead::Consumers { key, .. } => std::slice::from_ref(key),
         }
     }
@@ -342,10 +342,10 @@ impl StreamRead {
             | StreamRead::Len { .. }
             | StreamRead::LastIds { .. }
             | StreamRead::Info { .. }
+            | StreamRead::LegacyFullInfo { .. }
+            | StreamRead::LegacyGroups { .. }
             | StreamRead::FullInfo { .. }
-            | StreamRead::Groups { .. }
-            | StreamRead::RevisedFullInfo { .. }
-            | StreamRead::RevisedGroups { .. } => 0,
+            | StreamRead::Groups { .. } => 0,
         };
         OPERATION_BYTES + names + all(self.keys())
     }
@@ -359,11 +359,11 @@ impl StreamRead {
             | StreamRead::PendingSummary { .. }
             | StreamRead::Pending { .. }
             | StreamRead::Info { .. }
-            | StreamRead::FullInfo { .. }
-            | StreamRead::Groups { .. }
+            | StreamRead::LegacyFullInfo { .. }
+            | StreamRead::LegacyGroups { .. }
             | StreamRead::Consumers { .. }
-            | StreamRead::RevisedFullInfo { .. }
-            | StreamRead::RevisedGroups { .. } => false,
+            | StreamRead::FullInfo { .. }
+            | StreamRead::Groups { .. } => false,
         }
     }
 }

@@ -59,18 +59,11 @@ impl Versions {
     /// The first version in which nodes have regions, and a shard may have more replicas than
     /// `MAX_REPLICAS`, with learners.
     pub const REGIONS: u8 = 14;
-    /// The first version in which `XSETID` has a revised form with `ENTRIESADDED` too.
-    pub const REVISED_XSETID: u8 = 14;
-    /// The first version in which reads return small collections in Redis's order, and in one scan
-    /// call.
-    pub const COMPACT_READS: u8 = 14;
     /// The first version in which weak writes carry what their node has heard of, and conflicts are
     /// as fine as writes.
     pub const MIXED_LEVELS: u8 = 15;
     /// The first version in which a new cluster may stripe its shards.
     pub const STRIPED_SHARDS: u8 = 15;
-    /// The first version in which the comparisons of JSON filters have a revised form.
-    pub const REVISED_COMPARISONS: u8 = 16;
     /// The first version with strings and values of fields above 8 MiB (`upload`).
     pub const LARGE_VALUES: u8 = 16;
     /// The first version in which weak writes are logged as they were sent, and compete part by

@@ -63,16 +63,16 @@ pub(crate) fn plan(connection: &Connection, command: PayloadCommand, argv: &[Byt
             if is_alone { restore::MAX_UNREPLICATED_BYTES } else { restore::MAX_REPLICATED_BYTES };
         restore::parse(database, argv, max_bytes).and_then(as_transaction)
     } else {
-        plan_in_transaction(database, argv, core.routing().protocol())
+        plan_in_transaction(database, argv)
     }
 }
 
-fn plan_in_transaction(database: Database, argv: &[Bytes], protocol: u8) -> Planned {
+fn plan_in_transaction(database: Database, argv: &[Bytes]) -> Planned {
     let is_long = long_bytes(argv) > 0;
     match restore::parse(database, argv, restore::MAX_REPLICATED_BYTES) {
         Ok(Restore { commands: Err(error), .. }) if error.is_abort() => return Err(error),
         Ok(Restore { commands: Ok(commands), .. }) => {
-            if let Some(command) = as_creation(database.stored(&argv[1]), commands, protocol) {
+            if let Some(command) = as_creation(database.stored(&argv[1]), commands) {
                 return Ok((command, ReplyTransform::Restored));
             }
         }
@@ -85,14 +85,11 @@ fn plan_in_transaction(database: Database, argv: &[Bytes], protocol: u8) -> Plan
 }
 
 /// The commands of a RESTORE as one, if they have a large value.
-fn as_creation(key: Bytes, commands: Vec<Command>, protocol: u8) -> Option<Command> {
+fn as_creation(key: Bytes, commands: Vec<Command>) -> Option<Command> {
     if commands.iter().all(|command| command.large_value_bytes() == 0) {
         return None;
     }
-    let write_of = |mut command: Command| {
-        command.revise(protocol);
-        command.into_step()?.as_write().cloned()
-    };
+    let write_of = |command: Command| command.into_step()?.as_write().cloned();
     let writes: Vec<Write> = commands.into_iter().map(write_of).collect::<Option<_>>()?;
     let slot = slot_of(&key);
     Some(Command::Write { slot, write: Write::Key(KeyWrite::Create(Box::new(Creation::of(key, writes)?))) })

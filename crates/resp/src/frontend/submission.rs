@@ -55,7 +55,7 @@ impl RespFrontend {
         connection.note_command(meta.row, now.mono);
         self.shared.statistics.count_command();
         connection.fill(&mut parsed.request, now.mono);
-        prepare(&mut parsed.request, connection, row, core);
+        prepare(&mut parsed.request, connection, row);
         if let Some(found) =
             core.read_in_burst(connection.id(), connection.pipeline().next_request(), &parsed.request)
         {
@@ -302,7 +302,7 @@ impl RespFrontend {
             account.sign(&mut parsed.request);
         }
         add_fingerprint(&mut parsed.request, core);
-        prepare(&mut parsed.request, connection, &table()[meta.row], core);
+        prepare(&mut parsed.request, connection, &table()[meta.row]);
         let shape = replies::ReplyShape { meta: parsed.meta, level_chosen: parsed.request.level_chosen };
         let since = match parsed.request.deadline_ms {
             None => meta.arrived.max(core.last_busy()),
@@ -343,8 +343,7 @@ impl RespFrontend {
 
 /// Completes a request for the core. `row` is the client's command.
 #[inline]
-fn prepare(request: &mut Request, connection: &Connection, row: &Row, core: &Core) {
-    request.command.revise(core.routing().protocol());
+fn prepare(request: &mut Request, connection: &Connection, row: &Row) {
     request.orders_writes = connection.peer().port.is_standalone();
     request.touches = match row.name {
         "touch" => true,

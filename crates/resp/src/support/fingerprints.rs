@@ -1,7 +1,7 @@
 //! Computes the fingerprint of a write with a request ID.
 //!
-//! It is a hash of the parsed command, before the node revises it, seeds it or gives it absolute
-//! times. So the attempts of a write agree, whichever node, protocol and options they use.
+//! It is a hash of the parsed command, before the node seeds it or gives it absolute times. So the
+//! attempts of a write agree, whichever node, protocol and options they use.
 //!
 //! Invariant: all releases that can share a cluster compute the same fingerprint.
 
@@ -17,8 +17,7 @@ use serde::Serialize;
 use std::convert::Infallible;
 use xxhash_rust::xxh3::Xxh3Default;
 
-/// Gives the ID of a request, if it has one, the fingerprint of its command. Call this before the
-/// command is revised.
+/// Gives the ID of a request, if it has one, the fingerprint of its command.
 #[inline]
 pub fn add_fingerprint(request: &mut Request, core: &Core) {
     if let Some(id) = &mut request.client

@@ -98,12 +98,12 @@ impl StrongWrite<'_> {
     fn flush(&mut self) -> (Applied, Dots) {
         match *self.write {
             // Only a shard with a quota stores the times of its flushes.
-            Write::Key(KeyWrite::RevisedFlushDatabase { database }) if self.state.records_births() => {
+            Write::Key(KeyWrite::FlushDatabase { database }) if self.state.records_births() => {
                 self.flush_database(database)
             }
-            Write::Key(
-                KeyWrite::FlushDatabase { database } | KeyWrite::RevisedFlushDatabase { database },
-            ) => self.original_flush_database(database),
+            Write::Key(KeyWrite::LegacyFlushDatabase { database } | KeyWrite::FlushDatabase { database }) => {
+                self.original_flush_database(database)
+            }
             _ => {
                 self.arbitration.note_flush(self.state, self.at);
                 self.arbitration.flushed = self.at;

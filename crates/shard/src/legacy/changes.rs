@@ -156,8 +156,8 @@ fn name(
             KeyWrite::Del { .. }
             | KeyWrite::Delete { .. }
             | KeyWrite::Flush
-            | KeyWrite::FlushDatabase { .. }
-            | KeyWrite::RevisedFlushDatabase { .. } => "del",
+            | KeyWrite::LegacyFlushDatabase { .. }
+            | KeyWrite::FlushDatabase { .. } => "del",
             _ => LATER_EVENT,
         },
         Write::Set(write) => match write {
@@ -260,9 +260,9 @@ fn stream(write: &StreamWrite, before: Option<KeyState>, after: Option<KeyState>
         StreamWrite::Delete { .. } => "xdel",
         StreamWrite::DeleteEx { .. } if after?.entries < before?.entries => "xdel",
         StreamWrite::Trim { .. } => "xtrim",
-        StreamWrite::SetId { .. }
-        | StreamWrite::RevisedSetId { .. }
-        | StreamWrite::RevisedSetCounters { .. } => "xsetid",
+        StreamWrite::LegacySetId { .. } | StreamWrite::SetId { .. } | StreamWrite::SetCounters { .. } => {
+            "xsetid"
+        }
         StreamWrite::CreateGroup { .. } => "xgroup-create",
         StreamWrite::SetGroup { .. } => "xgroup-setid",
         StreamWrite::DestroyGroup { .. } => "xgroup-destroy",

@@ -41,9 +41,7 @@ pub(super) fn ms(wall_ms: u64) -> Timestamp {
 
 pub(super) fn write(text: &str) -> Write {
     let argv: Vec<Bytes> = text.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-    let mut command = proto::commands::parse(&argv).expect("a command");
-    command.revise(Versions::OURS.newest);
-    match command {
+    match proto::commands::parse(&argv).expect("a command") {
         Command::Write { write, .. } => write,
         Command::Del { keys } => Write::Key(KeyWrite::Del { keys }),
         Command::MSet { pairs } => Write::String(StringWrite::MSet { pairs }),

@@ -8,7 +8,6 @@ use datatypes::work;
 use proto::commands::{Family, Row, parse};
 use proto::ids::ConnectionId;
 use proto::peer::sequencer::HOME;
-use proto::peer::versions::Versions;
 use proto::request::command::Command;
 use proto::resp::{Version, decode_reply, encode};
 use proto::values::database::Database;
@@ -151,9 +150,7 @@ impl Node {
         let step_of = |argv: &Argv| {
             let parsed =
                 if argv[0] == "dump" { shard::dump::read(Database::MAIN, &argv[1]) } else { parse(argv) };
-            let mut command = parsed.ok()?;
-            command.revise(Versions::OURS.newest);
-            match command {
+            match parsed.ok()? {
                 Command::Blocking(blocking) => blocking.tries.first().map(|(_, step)| step.clone()),
                 other => other.into_step(),
             }

@@ -12,7 +12,6 @@ use crate::limits::{MAX_IMPORT_BATCH_BYTES, MAX_IMPORT_BATCH_COMMANDS, MAX_IMPOR
 use crate::parts::Kind;
 use proto::hlc::Timestamp;
 use proto::ops::Step;
-use proto::peer::versions::Versions;
 use proto::values::slots::slot_of;
 use quartet_client::blocking::Client;
 use quartet_client::core::{Access, Command};
@@ -79,8 +78,7 @@ impl WholeKey {
         state.use_later_kinds();
         state.allow_large_values();
         self.commands.iter().all(|words| {
-            let Ok(mut command) = proto::commands::parse_with_any_elements(words) else { return false };
-            command.revise(Versions::OURS.newest);
+            let Ok(command) = proto::commands::parse_with_any_elements(words) else { return false };
             let Some(Step::Write(write)) = command.into_step() else { return false };
             !datatypes::apply(&mut state, Timestamp(1), &write).reply.is_error()
         })

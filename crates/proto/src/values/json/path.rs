@@ -54,7 +54,8 @@ pub enum PathStep {
 pub enum Term {
     /// Whether the operand has a value.
     Exists(Operand),
-    /// Compares two operands.
+    /// Compares two operands, of which at least one is a literal. With two queries, it is the
+    /// legacy form of `CompareQueries`, and follows RFC 9535.
     Compare(Operand, Comparison, Operand),
     /// Whether both of the two conditions before it hold.
     And,
@@ -62,9 +63,9 @@ pub enum Term {
     Or,
     /// Whether the condition before it does not hold.
     Not,
-    /// Compares two operands as Redis does: a missing value equals nothing, and arrays and objects
-    /// have no order, even if they are equal. `Compare` follows RFC 9535 in both.
-    RevisedCompare(Operand, Comparison, Operand),
+    /// Compares two queries as Redis does: a missing value equals nothing, and arrays and objects
+    /// have no order, even if they are equal.
+    CompareQueries(Operand, Comparison, Operand),
 }
 
 /// A value in a condition.
@@ -134,22 +135,8 @@ impl Path {
         self.segments.allocated_bytes()
     }
 
-    /// Gives the comparisons of two paths their revised form. Those with a literal mean the same in
-    /// both.
-    pub(crate) fn revise(&mut self) {
-        if !self.text.contains(&b'?') {
-            return;
-        }
-        let mut segments = self.segments().into_owned();
-        for selector in segments.iter_mut().flat_map(|segment| &mut segment.selectors) {
-            let Selector::Filter(terms) = selector else { continue };
-            for term in terms {
-                if let Term::Compare(left @ Operand::Query(..), comparison, right @ Operand::Query(..)) = term
-                {
-                    *term = Term::RevisedCompare(left.clone(), *comparison, right.clone());
-                }
-            }
-        }
+    /// Replaces its segments, and keeps its text.
+    pub(crate) fn set_segments(&mut self, segments: Vec<Segment>) {
         self.segments = segments.into();
     }
 }
@@ -159,7 +146,7 @@ impl Term {
     pub fn operands(&self) -> impl Iterator<Item = &Operand> {
         let operands = match self {
             Term::Exists(operand) => [Some(operand), None],
-            Term::Compare(left, _, right) | Term::RevisedCompare(left, _, right) => [Some(left), Some(right)],
+            Term::Compare(left, _, right) | Term::CompareQueries(left, _, right) => [Some(left), Some(right)],
             Term::And | Term::Or | Term::Not => [None, None],
         };
         operands.into_iter().flatten()

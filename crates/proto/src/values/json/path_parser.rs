@@ -215,7 +215,14 @@ impl<'a> Parser<'a> {
         }
         let left = self.operand()?;
         terms.push(match COMPARISONS.into_iter().find(|(text, _)| self.skips_token(text)) {
-            Some((_, comparison)) => Term::Compare(left, comparison, self.operand()?),
+            Some((_, comparison)) => {
+                let right = self.operand()?;
+                if matches!((&left, &right), (Operand::Query(..), Operand::Query(..))) {
+                    Term::CompareQueries(left, comparison, right)
+                } else {
+                    Term::Compare(left, comparison, right)
+                }
+            }
             None if self.rest().starts_with("=~") => {
                 return self.unsupported("regular expressions (=~) are not supported");
             }

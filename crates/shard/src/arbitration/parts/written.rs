@@ -133,8 +133,8 @@ fn of_key(write: &KeyWrite) -> Written<'static> {
         | KeyWrite::Uploaded(_)
         | KeyWrite::Create(_)
         | KeyWrite::Flush
-        | KeyWrite::FlushDatabase { .. }
-        | KeyWrite::RevisedFlushDatabase { .. } => Written::Key,
+        | KeyWrite::LegacyFlushDatabase { .. }
+        | KeyWrite::FlushDatabase { .. } => Written::Key,
     }
 }
 

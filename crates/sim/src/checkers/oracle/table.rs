@@ -117,8 +117,8 @@ fn key(write: &KeyWrite, now_ms: u64) -> Row {
         | KeyWrite::Delete { condition: Condition::Always, .. }
         | KeyWrite::Restore { .. }
         | KeyWrite::Flush
-        | KeyWrite::FlushDatabase { .. }
-        | KeyWrite::RevisedFlushDatabase { .. } => REPLACES,
+        | KeyWrite::LegacyFlushDatabase { .. }
+        | KeyWrite::FlushDatabase { .. } => REPLACES,
         KeyWrite::Delete { .. } => MAY_DELETE,
         KeyWrite::Uploaded(_)
         | KeyWrite::Create(_)
@@ -203,9 +203,9 @@ fn stream(write: &StreamWrite) -> Row {
         | StreamWrite::Delete { .. }
         | StreamWrite::DeleteEx { .. }
         | StreamWrite::Trim { .. }
+        | StreamWrite::LegacySetId { .. }
         | StreamWrite::SetId { .. }
-        | StreamWrite::RevisedSetId { .. }
-        | StreamWrite::RevisedSetCounters { .. }
+        | StreamWrite::SetCounters { .. }
         | StreamWrite::CreateGroup { .. }
         | StreamWrite::SetGroup { .. }
         | StreamWrite::DestroyGroup { .. }

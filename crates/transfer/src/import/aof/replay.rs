@@ -19,7 +19,6 @@ use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::SLOT_COUNT;
 use proto::ops::{Delivered, NewId, Step, StreamWrite, Write};
-use proto::peer::versions::Versions;
 use quartet_client::{Bytes, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Collection, Group, ShardState, Stream};
@@ -237,15 +236,10 @@ fn text(reply: Reply) -> String {
 /// The write of a command, in the form that behaves like Redis 8. `None` if it changes nothing.
 fn parse(command: &[Bytes]) -> Result<Option<Write>, String> {
     // An oversized element matters only if it remains at the end.
-    let mut command = proto::commands::parse_with_any_elements(command).map_err(text)?;
-    // Redis 7.0 may have logged an XSETID that later versions reject.
-    command.revise(Versions::REVISED_XSETID - 1);
+    let command = proto::commands::parse_with_any_elements(command).map_err(text)?;
     match command.into_step() {
-        Some(Step::Write(Write::Json(mut write))) => {
-            write.revise();
-            Ok(Some(Write::Json(write)))
-        }
-        Some(Step::Write(write)) => Ok(Some(write)),
+        // Redis 7.0 may have logged an XSETID that later versions reject.
+        Some(Step::Write(write)) => Ok(Some(proto::legacy::forms::with_unchecked_counters(write))),
         Some(Step::Read(_) | Step::Publish(_)) => Ok(None),
         None => Err("only commands on keys are replayed, and no scripts".to_owned()),
     }

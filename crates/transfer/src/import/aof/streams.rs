@@ -61,7 +61,7 @@ pub(super) fn cap_entries_read(state: &mut ShardState, write: &Write) {
         Write::Stream(
             StreamWrite::CreateGroup { key, group, .. } | StreamWrite::SetGroup { key, group, .. },
         ) => (key, Some(group)),
-        Write::Stream(StreamWrite::SetId { key, .. }) => (key, None),
+        Write::Stream(StreamWrite::LegacySetId { key, .. }) => (key, None),
         _ => return,
     };
     edit(state, key, |stream| {
