@@ -102,13 +102,13 @@ impl AppliedEntry {
         let fresh = matches!(
             applied,
             Applied::Write { fresh: true, .. }
-                | Applied::Finished { outcome: Some(_), .. }
+                | Applied::LegacyOutcome { outcome: Some(_), .. }
                 | Applied::Batch(BatchProgress::Prepared | BatchProgress::Applied(..))
         );
         let at = machine.last();
         let committed = match (applied, entry) {
             (Applied::Batch(BatchProgress::Applied(_, at)), _)
-            | (_, Some(LogEntry::Decided { committed: Some(at), .. })) => *at,
+            | (_, Some(LogEntry::LegacyDecided { committed: Some(at), .. })) => *at,
             _ => at,
         };
         let record = AppliedEntry {

@@ -12,9 +12,9 @@ use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::ids::{CoordinatorId, GroupId, LogIndex, Term};
+use proto::legacy::two_phase::TwoPhaseStep;
 use proto::log::compound_entry;
 use proto::log::entry::LogEntry;
-use proto::log::two_phase::TwoPhaseStep;
 use proto::peer::changed_keys::{Cause, Touched};
 use proto::peer::{ConsensusEntry, EntryKind, Message, RejectReason, RejectedRequest};
 use proto::request::outcome::Lookups;
@@ -197,7 +197,7 @@ impl Group {
         match applied {
             _ if !may_flush => {}
             Applied::Batch(BatchProgress::Applied(_, committed)) => ctx.archive.note_flush(committed),
-            Applied::Write { fresh: true, .. } | Applied::Finished { .. } => {
+            Applied::Write { fresh: true, .. } | Applied::LegacyOutcome { .. } => {
                 ctx.archive.note_flush(self.machine.last())
             }
             _ => {}
@@ -275,7 +275,7 @@ impl Group {
                 };
                 ctx.outbox.answer(position.coordinator, answer);
             }
-            Applied::Finished { id, outcome, dots } if id.decider != self.id => {
+            Applied::LegacyOutcome { id, outcome, dots } if id.decider != self.id => {
                 let participant = self.id;
                 if self.led.is_some() {
                     self.results.steps.push((id.decider, TwoPhaseStep::Finished { id, participant }));

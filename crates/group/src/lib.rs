@@ -16,6 +16,7 @@
 //! * `read_leases` has the rules under which followers serve linearizable reads.
 //! * [`eviction`] samples the keys to evict, and `quotas` divides the memory for bookkeeping.
 //! * `unix_time` converts times while the cluster's time is ahead of the clocks.
+//! * `legacy` finishes the cross-shard transactions of earlier releases.
 //!
 //! Invariant: replicated state changes only by a committed entry or by a snapshot.
 
@@ -29,6 +30,7 @@ mod context;
 pub mod eviction;
 mod execution;
 pub mod leader;
+mod legacy;
 pub mod limits;
 mod membership;
 mod persist;
@@ -41,7 +43,6 @@ pub mod scripts;
 pub mod snapshot_transfer;
 pub mod snapshots;
 pub mod state_digests;
-mod two_phase;
 pub mod unix_time;
 pub mod watch_source;
 
@@ -62,8 +63,8 @@ use consensus::{Inadmissible, Replica, View, Work};
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, LogIndex, NodeId, ReplicaId, Term};
+use proto::legacy::two_phase::TwoPhaseStep;
 use proto::log::tentative::{Dot, Dots};
-use proto::log::two_phase::TwoPhaseStep;
 use proto::peer::blocking::WaitingStep;
 use proto::peer::subscribers::Publication;
 use proto::peer::{ConsensusKind, ConsensusMessage, Message, RejectReason, SnapshotPoint};

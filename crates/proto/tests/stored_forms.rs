@@ -10,11 +10,11 @@ use proto::commands;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
 use proto::legacy::forms;
+use proto::legacy::two_phase::{Commit, Prepare, TransactionId};
 use proto::log::batch::{BatchCommit, BatchId, Effect, StagedChunk, StagedValue, SubBatch};
 use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction, Fingerprint, LogEntry};
 use proto::log::lifetime::{Details, Found, Lifetime, Supplied, ValueCopy};
 use proto::log::tentative::{Dot, Dots, Operation, Origin, Watermark};
-use proto::log::two_phase::{Commit, Prepare, TransactionId};
 use proto::log::upload::{UploadId, UploadStep};
 use proto::ops::{
     AddOptions, Aggregate, Combination, Condition, End, ExpireCondition, HashWrite, KeyRead, KeyWrite,
@@ -396,11 +396,11 @@ fn samples() -> Vec<(String, LogEntry)> {
     let prepare = Prepare { id, transaction: transaction.clone() };
     let commit = Commit { id, participants: vec![GroupId(2), GroupId(4)], transaction: transaction.clone() };
     all.push(("together".to_owned(), write(None, EntryAction::Atomic(Box::new(transaction)))));
-    all.push(("prepared".to_owned(), write(None, EntryAction::Prepare(Box::new(prepare)))));
-    all.push(("committed".to_owned(), write(None, EntryAction::Commit(Box::new(commit)))));
-    all.push(("decided".to_owned(), LogEntry::Decided { proposed, id, committed: Some(at(5)) }));
-    all.push(("given up".to_owned(), LogEntry::Decided { proposed, id, committed: None }));
-    all.push(("finished".to_owned(), LogEntry::Finished { proposed, ids: vec![id] }));
+    all.push(("prepared".to_owned(), write(None, EntryAction::LegacyPrepare(Box::new(prepare)))));
+    all.push(("committed".to_owned(), write(None, EntryAction::LegacyCommit(Box::new(commit)))));
+    all.push(("decided".to_owned(), LogEntry::LegacyDecided { proposed, id, committed: Some(at(5)) }));
+    all.push(("given up".to_owned(), LogEntry::LegacyDecided { proposed, id, committed: None }));
+    all.push(("finished".to_owned(), LogEntry::LegacyFinished { proposed, ids: vec![id] }));
     for line in ["XTRIM s MAXLEN ~ 3", "XAUTOCLAIM s g c 100 5", "XSETID s 5", "XSETID s 5 ENTRIESADDED 7"] {
         all.push((format!("revised {line}"), write(None, EntryAction::Apply(current(line)))));
     }

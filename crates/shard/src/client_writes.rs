@@ -14,9 +14,9 @@ use datatypes::replay_cost;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
+use proto::legacy::two_phase::Prepare;
 use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::log::tentative::Dots;
-use proto::log::two_phase::Prepare;
 use proto::ops::{ScriptResult, Step, Transaction, Watch, Write};
 use proto::request::error::{ErrorKind, Failure};
 use proto::request::outcome::{Certificate, Outcome};
@@ -69,7 +69,10 @@ impl ShardMachine {
         let repeated = if self.arbitration.planted.is(Planted::RepeatAppliedAgain) { None } else { repeated };
         let changes = matches!(
             action,
-            EntryAction::Apply(_) | EntryAction::Atomic(_) | EntryAction::Prepare(_) | EntryAction::Commit(_)
+            EntryAction::Apply(_)
+                | EntryAction::Atomic(_)
+                | EntryAction::LegacyPrepare(_)
+                | EntryAction::LegacyCommit(_)
         );
         let fresh = repeated.is_none() && changes;
         let mut dots = Dots::NONE;
@@ -104,8 +107,8 @@ impl ShardMachine {
                 done(applied.reply, applied.version, at)
             }
             (None, EntryAction::Atomic(transaction)) => self.apply_atomic(at, transaction, &mut dots),
-            (None, EntryAction::Prepare(part)) => self.prepare(at, Prepare::clone(part), &mut dots),
-            (None, EntryAction::Commit(part)) => self.commit(at, part, &mut dots),
+            (None, EntryAction::LegacyPrepare(part)) => self.prepare(at, Prepare::clone(part), &mut dots),
+            (None, EntryAction::LegacyCommit(part)) => self.commit(at, part, &mut dots),
         };
         // A failed prepare or commit has changed nothing.
         let fresh = fresh && !matches!(outcome, Outcome::Failed(_));
@@ -120,7 +123,9 @@ impl ShardMachine {
         self.dedup.applied(&position, outcome.clone());
         match action {
             // Their replies need not have the time of their entries.
-            EntryAction::Prepare(_) | EntryAction::Commit(_) => self.independent_replies = Default::default(),
+            EntryAction::LegacyPrepare(_) | EntryAction::LegacyCommit(_) => {
+                self.independent_replies = Default::default()
+            }
             _ => self.independent_replies.record(at, dots.is_empty()),
         }
         Applied::Write { position, outcome, dots, fresh }

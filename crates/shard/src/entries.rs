@@ -31,7 +31,7 @@ impl StateMachine {
     pub fn awaits_outcome(&self, entry: Option<&LogEntry>, at: Timestamp) -> bool {
         let Some(part) = self.as_shard().and_then(|shard| shard.two_phase.prepared()) else { return false };
         match entry {
-            Some(&LogEntry::Decided { id, committed, .. }) if id == part.id => {
+            Some(&LogEntry::LegacyDecided { id, committed, .. }) if id == part.id => {
                 committed.is_some_and(|committed| committed <= at)
             }
             _ => true,
@@ -230,8 +230,8 @@ impl ShardMachine {
                 panic!("a planted bug")
             }
             LogEntry::Tentative { operation, .. } => return self.resolve(at, operation),
-            LogEntry::Decided { id, committed, .. } => return self.decided(at, *id, *committed),
-            LogEntry::Finished { ids, .. } => self.two_phase.forget(ids),
+            LogEntry::LegacyDecided { id, committed, .. } => return self.decided(at, *id, *committed),
+            LogEntry::LegacyFinished { ids, .. } => self.two_phase.forget(ids),
             LogEntry::BatchPrepare { sub_batch, .. } => progress = self.prepare_batch(at, take(sub_batch)),
             LogEntry::BatchCommit { commit, .. } => progress = self.commit_batch(at, take(commit)),
             LogEntry::BatchOutcome { id, committed, .. } => progress = self.finish_batch(at, *id, *committed),
@@ -307,8 +307,10 @@ pub(super) fn writes_of<'a>(
         LogEntry::Tentative { operation, .. } => SmallVec::from([&operation.write]),
         LogEntry::BatchOutcome { committed: Some(_), id, .. } => of_batch(*id),
         LogEntry::BatchCommit { commit, .. } => of_batch(commit.id),
-        LogEntry::Write { action: EntryAction::Commit(part), .. } => part.transaction.writes().collect(),
-        LogEntry::Decided { committed: Some(_), id, .. } => two_phase
+        LogEntry::Write { action: EntryAction::LegacyCommit(part), .. } => {
+            part.transaction.writes().collect()
+        }
+        LogEntry::LegacyDecided { committed: Some(_), id, .. } => two_phase
             .prepared()
             .filter(|part| part.id == *id)
             .map_or_else(Few::new, |part| part.transaction.writes().collect()),

@@ -90,8 +90,8 @@ impl StateMachine {
                 EntryAction::decode_read(read).is_some_and(|read| self.owns_read(&read))
             }
             EntryAction::Atomic(transaction) => self.owns_transaction(transaction),
-            EntryAction::Prepare(part) => self.owns_transaction(&part.transaction),
-            EntryAction::Commit(part) => self.owns_transaction(&part.transaction),
+            EntryAction::LegacyPrepare(part) => self.owns_transaction(&part.transaction),
+            EntryAction::LegacyCommit(part) => self.owns_transaction(&part.transaction),
             // A script's keys are checked when it runs, and the sequencer has those of all shards.
             EntryAction::Run(_)
             | EntryAction::Sequence { .. }
@@ -127,8 +127,8 @@ impl StateMachine {
             | LogEntry::Migration { .. }
             | LogEntry::Rules { .. }
             | LogEntry::HintOrigins { .. }
-            | LogEntry::Decided { .. }
-            | LogEntry::Finished { .. }
+            | LogEntry::LegacyDecided { .. }
+            | LogEntry::LegacyFinished { .. }
             | LogEntry::BatchCommit { .. }
             | LogEntry::BatchOutcome { .. }
             | LogEntry::RecordChanges { .. }

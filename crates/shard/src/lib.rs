@@ -81,10 +81,10 @@ use legacy::two_phase::TwoPhase;
 use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::{NodeId, Slot};
+use proto::legacy::two_phase::TransactionId;
 use proto::log::entry::ChannelPosition;
 use proto::log::migration::Stage;
 use proto::log::tentative::{Dot, Dots, Origin};
-use proto::log::two_phase::TransactionId;
 use proto::peer::changed_keys::Touched;
 use proto::peer::eviction::Order;
 use proto::peer::subscribers::Publication;
@@ -139,7 +139,7 @@ pub enum Applied {
     /// The shard's sub-batch has changed.
     Batch(BatchProgress),
     /// A transaction without a sequencer has its outcome here.
-    Finished {
+    LegacyOutcome {
         /// The transaction.
         id: TransactionId,
         /// The replies of its sub-batch, if this entry applied it.

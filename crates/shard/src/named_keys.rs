@@ -33,8 +33,8 @@ pub fn name_keys(entry: &LogEntry, mut report: impl FnMut(&Bytes)) -> Named {
             | EntryAction::RejectDiskFull
             | EntryAction::RejectLocked => Named::OnlyThese,
             EntryAction::Run(_)
-            | EntryAction::Prepare(_)
-            | EntryAction::Commit(_)
+            | EntryAction::LegacyPrepare(_)
+            | EntryAction::LegacyCommit(_)
             | EntryAction::Sequence { .. } => Named::All,
         },
         LogEntry::Tentative { operation, .. } => of_writes([&operation.write], report),
@@ -65,8 +65,8 @@ pub fn name_keys(entry: &LogEntry, mut report: impl FnMut(&Bytes)) -> Named {
         | LogEntry::Stepped { .. }
         | LogEntry::Admitted { .. }
         | LogEntry::Left { .. }
-        | LogEntry::Decided { .. }
-        | LogEntry::Finished { .. }
+        | LogEntry::LegacyDecided { .. }
+        | LogEntry::LegacyFinished { .. }
         | LogEntry::RecordChanges { .. }
         | LogEntry::Quota { .. }
         | LogEntry::RecordScopes { .. }

@@ -6,11 +6,11 @@
 use crate::stored_tables::{dot, id, unhex, write};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId, Slot};
+use proto::legacy::two_phase::{Prepare, TransactionId};
 use proto::limits::SLOT_COUNT;
 use proto::log::batch::{BatchId, Effect, SubBatch};
 use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::log::tentative::{Operation, Watermark};
-use proto::log::two_phase::{Prepare, TransactionId};
 use proto::ops::{Step, Transaction};
 use proto::peer::quota::Quota;
 use proto::values::slots::slot_of;
@@ -92,7 +92,7 @@ fn later_entries() -> Vec<LogEntry> {
     vec![
         LogEntry::Empty { proposed: ZERO },
         LogEntry::BatchOutcome { is_awaited: true, proposed: ZERO, id: BATCH, committed: Some(Timestamp(9)) },
-        LogEntry::Decided { proposed: ZERO, id: TRANSACTION, committed: Some(Timestamp(9)) },
+        LogEntry::LegacyDecided { proposed: ZERO, id: TRANSACTION, committed: Some(Timestamp(9)) },
         command(2, id("busy", 66), "INCR a"),
         command(50, id("cart-7", 5), "GETDEL a"),
         weak(1, 1, id("busy", 2), "SET a 1"),
@@ -198,7 +198,7 @@ fn damaged_prepared_sub_batches_cause_no_panic() {
         LogEntry::Empty { proposed: Timestamp::from_wall_ms(10) },
     ]);
     let prepare = Prepare { id: TRANSACTION, transaction: Transaction { steps, ..Transaction::default() } };
-    survives_damage_after(&[strong(1, None, EntryAction::Prepare(Box::new(prepare)))]);
+    survives_damage_after(&[strong(1, None, EntryAction::LegacyPrepare(Box::new(prepare)))]);
 }
 
 fn recorded_tables_survive_damage(step: usize) {

@@ -244,8 +244,8 @@ impl Admitter<'_> {
             (Some(transaction), _) => self.room_for(transaction.writes()),
             (None, EntryAction::Apply(write)) => self.room_for([write]),
             (None, EntryAction::Atomic(transaction)) => self.room_for(transaction.writes()),
-            (None, EntryAction::Prepare(part)) => self.room_for(part.transaction.writes()),
-            (None, EntryAction::Commit(part)) => self.room_for(part.transaction.writes()),
+            (None, EntryAction::LegacyPrepare(part)) => self.room_for(part.transaction.writes()),
+            (None, EntryAction::LegacyCommit(part)) => self.room_for(part.transaction.writes()),
             (None, EntryAction::Upload(step)) => {
                 let bytes = shard::room_for_upload(self.shard, step, self.memory.margin_bytes());
                 self.growing.room_with_staged(self.group, self.shard.state(), [], bytes, self.memory)
@@ -394,7 +394,7 @@ fn accesses_locked_key(action: &EntryAction, locks: &KeyLocks) -> bool {
         }
         EntryAction::Run(program) => locks.cover(Some(program.watches.iter().map(|watch| &watch.key))),
         // A shard holds one part at a time, of either kind.
-        EntryAction::Prepare(_) | EntryAction::Commit(_) => true,
+        EntryAction::LegacyPrepare(_) | EntryAction::LegacyCommit(_) => true,
         EntryAction::Nothing
         | EntryAction::RejectOutOfMemory
         | EntryAction::RejectDiskFull

@@ -101,7 +101,7 @@ impl Proposal {
 
     /// Whether nothing may follow it before it is applied.
     pub(crate) fn prepares(&self) -> bool {
-        matches!(self, Proposal::Write { forward, .. } if matches!(forward.action, EntryAction::Prepare(_)))
+        matches!(self, Proposal::Write { forward, .. } if matches!(forward.action, EntryAction::LegacyPrepare(_)))
     }
 }
 
@@ -148,8 +148,8 @@ pub(crate) fn push_entry(
                     | EntryAction::Read(_)
                     | EntryAction::Atomic(_)
                     | EntryAction::Upload(_)
-                    | EntryAction::Prepare(_)
-                    | EntryAction::Commit(_)),
+                    | EntryAction::LegacyPrepare(_)
+                    | EntryAction::LegacyCommit(_)),
                 ) if !is_void => action,
                 (None, action @ (EntryAction::RejectLocked | EntryAction::Return(_))) => action,
                 (None, _) => {

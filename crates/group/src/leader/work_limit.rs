@@ -41,8 +41,8 @@ pub(crate) fn check_action(
             return verdict(work, work::potential_of_write(write), LimitFraction::WHOLE, is_first, || work);
         }
         EntryAction::Atomic(transaction) => &transaction.steps,
-        EntryAction::Prepare(part) => &part.transaction.steps,
-        EntryAction::Commit(part) => &part.transaction.steps,
+        EntryAction::LegacyPrepare(part) => &part.transaction.steps,
+        EntryAction::LegacyCommit(part) => &part.transaction.steps,
         _ => return Verdict::Propose { work: 0 },
     };
     check_steps(state, steps, LimitFraction::WHOLE, is_first, copy)

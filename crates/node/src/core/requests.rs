@@ -13,10 +13,10 @@ use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
+use proto::legacy::two_phase::TwoPhaseStep;
 use proto::limits::MAX_DEADLINE_MS;
 use proto::log::batch::{BatchId, SubBatch, SubBatchRejection};
 use proto::log::entry::{ChannelPosition, EntryAction};
-use proto::log::two_phase::TwoPhaseStep;
 use proto::ops::Read;
 use proto::peer::blocking::WaitingStep;
 use proto::peer::sequencer::{BatchMessage, HOME, SEQUENCER_CHANNEL};
@@ -104,8 +104,8 @@ impl Core {
             EntryAction::Atomic(transaction) => transaction.writes().any(grows),
             EntryAction::Run(program) => program.may_write(),
             EntryAction::Upload(step) => step.added_bytes() > 0,
-            EntryAction::Prepare(part) => part.transaction.writes().any(grows),
-            EntryAction::Commit(part) => part.transaction.writes().any(grows),
+            EntryAction::LegacyPrepare(part) => part.transaction.writes().any(grows),
+            EntryAction::LegacyCommit(part) => part.transaction.writes().any(grows),
             EntryAction::Nothing
             | EntryAction::Read(_)
             | EntryAction::RejectOutOfMemory

@@ -2,6 +2,8 @@
 //!
 //! * [`forms`]: the earlier forms of operations.
 //! * [`flushes`]: the form of FLUSHDB between this release and the previous one.
+//! * [`two_phase`]: cross-shard transactions without a sequencer.
 
 pub mod flushes;
 pub mod forms;
+pub mod two_phase;

@@ -8,10 +8,10 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, Incarnation, NodeId, ReplicaId};
+use crate::legacy::two_phase::{Commit, Prepare, TransactionId};
 use crate::log::batch::{BatchCommit, BatchId, SubBatch};
 use crate::log::compound_entry;
 use crate::log::tentative::{Operation, Origin, Watermark};
-use crate::log::two_phase::{Commit, Prepare, TransactionId};
 use crate::log::upload::UploadStep;
 use crate::ops::{Read, Transaction, Write};
 use crate::peer::eviction::Victims;
@@ -143,10 +143,10 @@ pub enum EntryAction {
     Run(Box<Program>),
     /// Before protocol 13: prepares this shard's part of a cross-shard transaction. Nothing
     /// else is applied until the entry with its outcome.
-    Prepare(Box<Prepare>),
+    LegacyPrepare(Box<Prepare>),
     /// Before protocol 13: commits a cross-shard transaction, and applies its part in this
     /// shard.
-    Commit(Box<Commit>),
+    LegacyCommit(Box<Commit>),
     /// Before protocol 14: rejects the write, because one of its keys is locked by a batch whose
     /// outcome is overdue.
     RejectLocked,
@@ -187,7 +187,9 @@ impl EntryAction {
         match self {
             EntryAction::Atomic(transaction) => !transaction.watches.is_empty(),
             EntryAction::Run(program) => !program.watches.is_empty(),
-            EntryAction::Prepare(_) | EntryAction::Commit(_) | EntryAction::Sequence { .. } => true,
+            EntryAction::LegacyPrepare(_) | EntryAction::LegacyCommit(_) | EntryAction::Sequence { .. } => {
+                true
+            }
             _ => false,
         }
     }
@@ -210,8 +212,10 @@ impl EntryAction {
             EntryAction::Read(read) => 64 + read.len(),
             EntryAction::Atomic(transaction) => transaction.weight_bytes(),
             EntryAction::Run(program) => program.weight_bytes(),
-            EntryAction::Prepare(part) => 64 + part.transaction.weight_bytes(),
-            EntryAction::Commit(part) => 64 + 8 * part.participants.len() + part.transaction.weight_bytes(),
+            EntryAction::LegacyPrepare(part) => 64 + part.transaction.weight_bytes(),
+            EntryAction::LegacyCommit(part) => {
+                64 + 8 * part.participants.len() + part.transaction.weight_bytes()
+            }
             EntryAction::Sequence { request, .. } => request.weight_bytes(),
             EntryAction::Upload(step) => 64 + step.added_bytes(),
             EntryAction::Nothing
@@ -334,9 +338,9 @@ pub enum LogEntry {
         /// When the shard listed it. If it was listed again later, it stays.
         since: Timestamp,
     },
-    /// The outcome of a transaction of [`EntryAction::Prepare`]. If this shard has prepared it, its
+    /// The outcome of a transaction of [`EntryAction::LegacyPrepare`]. If this shard has prepared it, its
     /// part is applied or dropped.
-    Decided {
+    LegacyDecided {
         /// The leader's clock when it proposed: not earlier than the commit.
         proposed: Timestamp,
         /// The transaction.
@@ -346,7 +350,7 @@ pub enum LogEntry {
     },
     /// All participants of these transactions have the outcome, so the shard that has decided them
     /// forgets it.
-    Finished {
+    LegacyFinished {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
         /// The transactions.
@@ -474,11 +478,11 @@ impl LogEntry {
             | LogEntry::Migration { proposed, .. }
             | LogEntry::Rules { proposed, .. }
             | LogEntry::HintOrigins { proposed, .. }
-            | LogEntry::Decided { proposed, .. }
+            | LogEntry::LegacyDecided { proposed, .. }
             | LogEntry::BatchPrepare { proposed, .. }
             | LogEntry::BatchCommit { proposed, .. }
             | LogEntry::BatchOutcome { proposed, .. }
-            | LogEntry::Finished { proposed, .. } => *proposed,
+            | LogEntry::LegacyFinished { proposed, .. } => *proposed,
         }
     }
 
@@ -542,9 +546,9 @@ mod tests {
         let watermarks = vec![];
         assert!(is_background(&LogEntry::Promises { proposed, promises, hints: proposed, watermarks }));
         assert!(is_background(&LogEntry::Expire { proposed, most: 9 }));
-        assert!(is_background(&LogEntry::Finished { proposed, ids: vec![] }));
+        assert!(is_background(&LogEntry::LegacyFinished { proposed, ids: vec![] }));
         let id = TransactionId::default();
-        assert!(!is_background(&LogEntry::Decided { proposed, id, committed: None }));
+        assert!(!is_background(&LogEntry::LegacyDecided { proposed, id, committed: None }));
         for is_awaited in [false, true] {
             let id = BatchId::default();
             let committed = None;
@@ -574,7 +578,7 @@ mod tests {
         assert!(is_urgent(LogEntry::BatchCommit { proposed, commit: Default::default() }));
         let id = BatchId::default();
         assert!(!is_urgent(LogEntry::BatchOutcome { is_awaited: true, proposed, id, committed: None }));
-        assert!(!is_urgent(LogEntry::Finished { proposed, ids: vec![] }));
+        assert!(!is_urgent(LogEntry::LegacyFinished { proposed, ids: vec![] }));
     }
 
     fn bytes_of(write: &Option<Write>) -> Vec<u8> {

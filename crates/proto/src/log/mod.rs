@@ -9,5 +9,4 @@ pub mod lifetime;
 pub(crate) mod logged_replies;
 pub mod migration;
 pub mod tentative;
-pub mod two_phase;
 pub mod upload;

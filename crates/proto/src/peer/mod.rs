@@ -46,10 +46,10 @@ pub use snapshot::{SnapshotPoint, SnapshotStep};
 
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation, LogIndex, ReplicaId};
+use crate::legacy::two_phase::TwoPhaseStep;
 use crate::log::entry::ClientRequestId;
 use crate::log::lifetime::{Supplied, ValuesReport};
 use crate::log::tentative::{Dot, Dots, Origin, PendingWatermark, Watermark};
-use crate::log::two_phase::TwoPhaseStep;
 use crate::ops::{Read, Step, Write};
 use crate::peer::admin::AdminMessage;
 use crate::peer::blocking::WaitingStep;

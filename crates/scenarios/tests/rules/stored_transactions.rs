@@ -10,8 +10,8 @@ use instruments::Planted;
 use proto::commands::parse;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId};
+use proto::legacy::two_phase::{Commit, Prepare, TransactionId, TwoPhaseStep};
 use proto::log::entry::{ChannelPosition, EntryAction, LogEntry};
-use proto::log::two_phase::{Commit, Prepare, TransactionId, TwoPhaseStep};
 use proto::ops::{Transaction, Watch};
 use proto::peer::frame::Frame;
 use proto::peer::versions::Versions;
@@ -70,13 +70,13 @@ fn prepare(cluster: &mut Cluster, transaction: Transaction) -> TransactionId {
         decider: group(A),
         latest: Timestamp::from_wall_ms(cluster.now.wall_ms + 60_000),
     };
-    forward(cluster, B, EntryAction::Prepare(Box::new(Prepare { id, transaction })));
+    forward(cluster, B, EntryAction::LegacyPrepare(Box::new(Prepare { id, transaction })));
     id
 }
 
 fn commit(cluster: &mut Cluster, id: TransactionId) {
     let commit = Commit { id, participants: vec![group(B)], transaction: part("INCR a") };
-    forward(cluster, A, EntryAction::Commit(Box::new(commit)));
+    forward(cluster, A, EntryAction::LegacyCommit(Box::new(commit)));
 }
 
 /// Commits `INCR b` and `INCR a`. The shard of `b` does not have the outcome yet.
@@ -177,16 +177,16 @@ fn entry(at: u64, action: EntryAction) -> LogEntry {
 }
 
 fn prepared() -> LogEntry {
-    entry(10, EntryAction::Prepare(Box::new(Prepare { id: id(), transaction: part("INCR a") })))
+    entry(10, EntryAction::LegacyPrepare(Box::new(Prepare { id: id(), transaction: part("INCR a") })))
 }
 
 fn decided(committed: Option<Timestamp>) -> LogEntry {
-    LogEntry::Decided { proposed: Timestamp(30), id: id(), committed }
+    LogEntry::LegacyDecided { proposed: Timestamp(30), id: id(), committed }
 }
 
 #[test]
 fn a_commit_is_too_late_once_its_abort_record_is_dropped() {
-    let commit = EntryAction::Commit(Box::new(Commit {
+    let commit = EntryAction::LegacyCommit(Box::new(Commit {
         id: id(),
         participants: Vec::new(),
         transaction: part("INCR a"),

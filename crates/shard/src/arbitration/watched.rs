@@ -123,8 +123,8 @@ impl ShardMachine {
         let watches = match action {
             EntryAction::Atomic(transaction) => &mut transaction.watches,
             EntryAction::Run(program) => &mut program.watches,
-            EntryAction::Prepare(part) => &mut part.transaction.watches,
-            EntryAction::Commit(part) => &mut part.transaction.watches,
+            EntryAction::LegacyPrepare(part) => &mut part.transaction.watches,
+            EntryAction::LegacyCommit(part) => &mut part.transaction.watches,
             _ => return,
         };
         for watch in watches {

@@ -2,7 +2,7 @@
 //! Their logs and snapshots contain it. `batch` is its successor.
 //!
 //! A shard that has prepared its part applies nothing else until the entry with the outcome,
-//! because its leader proposes nothing else (`group::two_phase`). No locks are needed, and the part
+//! because its leader proposes nothing else (`group::legacy::two_phase`). No locks are needed, and the part
 //! is applied to the state that it was prepared for.
 //!
 //! The deciding shard keeps a commit record until all participants have the outcome. A participant
@@ -15,8 +15,8 @@ use crate::{Applied, ShardMachine};
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
+use proto::legacy::two_phase::{Commit, Prepare, TransactionId};
 use proto::log::tentative::Dots;
-use proto::log::two_phase::{Commit, Prepare, TransactionId};
 use proto::ops::Transaction;
 use proto::request::error::{ErrorKind, Failure};
 use proto::request::outcome::Outcome;
@@ -176,6 +176,6 @@ impl ShardMachine {
         } else if at <= id.latest && !self.two_phase.committed.contains_key(&id) {
             self.two_phase.refused.insert((id.latest, id));
         }
-        Applied::Finished { id, outcome, dots }
+        Applied::LegacyOutcome { id, outcome, dots }
     }
 }

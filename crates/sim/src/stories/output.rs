@@ -125,9 +125,9 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
             Some(format!("atomic: {}", writes.join(", ")))
         }
         // Only earlier releases begin these transactions.
-        LogEntry::Write { action: EntryAction::Prepare(_) | EntryAction::Commit(_), .. }
-        | LogEntry::Decided { .. }
-        | LogEntry::Finished { .. } => None,
+        LogEntry::Write { action: EntryAction::LegacyPrepare(_) | EntryAction::LegacyCommit(_), .. }
+        | LogEntry::LegacyDecided { .. }
+        | LogEntry::LegacyFinished { .. } => None,
         LogEntry::BatchPrepare { sub_batch, .. } => {
             Some(format!("prepares {}", sub_batch.writes().map(write).collect::<Vec<_>>().join(", ")))
         }

@@ -24,7 +24,7 @@ pub use origin::{OriginMessage, OriginReport, Prefix, Progress};
 pub use ranks::{QUANTILES, Rank, Ranks};
 
 use proto::ids::{CoreId, GroupId};
-use proto::log::two_phase::TwoPhaseStep;
+use proto::legacy::two_phase::TwoPhaseStep;
 use proto::peer::Message;
 use proto::peer::blocking::WaitingStep;
 

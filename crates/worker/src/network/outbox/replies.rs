@@ -4,7 +4,7 @@ use super::{Outbox, weight_bytes};
 use crate::limits::MAX_FORWARDED_REPLY_BYTES;
 use crate::network::parcels::Offered;
 use proto::ids::{CoordinatorId, Incarnation, NodeId};
-use proto::log::two_phase::TwoPhaseStep;
+use proto::legacy::two_phase::TwoPhaseStep;
 use proto::log::upload::Chunking;
 use proto::peer::sequencer::HOME;
 use proto::peer::{Message, ParcelId, ParcelStep};

@@ -1,7 +1,7 @@
 //! The sizes of messages, estimated without encoding them.
 
+use proto::legacy::two_phase::TwoPhaseStep;
 use proto::log::lifetime::ValueSummary;
-use proto::log::two_phase::TwoPhaseStep;
 use proto::peer::changed_keys::ChangedKeysStep;
 use proto::peer::subscribers::{SubscribersStep, ToSubscribers};
 use proto::peer::{MemoryReport, Message, ParcelStep, SnapshotStep};

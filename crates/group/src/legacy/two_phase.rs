@@ -8,13 +8,13 @@
 //!
 //! The state machine applies the entries.
 
-use super::{Group, GroupContext};
+use crate::{Group, GroupContext};
 use bytes::Bytes;
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId};
+use proto::legacy::two_phase::{TransactionId, TwoPhaseStep};
 use proto::log::entry::LogEntry;
-use proto::log::two_phase::{TransactionId, TwoPhaseStep};
 use proto::peer::Message;
 use proto::time::Mono;
 use shard::Fate;
@@ -46,23 +46,23 @@ pub(crate) struct TwoPhaseLeader {
 
 impl Group {
     /// Whether nothing but an outcome may be proposed.
-    pub(super) fn awaits_outcome(&self) -> bool {
+    pub(crate) fn awaits_outcome(&self) -> bool {
         let is_prepared =
             || self.machine.as_shard().is_some_and(|shard| shard.two_phase().prepared().is_some());
         self.leader_state.two_phase.preparing > self.applied.0 || is_prepared()
     }
 
     /// An entry that prepares a part has just been proposed.
-    pub(super) fn prepares(&mut self) {
+    pub(crate) fn prepares(&mut self) {
         self.leader_state.two_phase.preparing = self.view().last;
     }
 
     /// Proposes outcomes, and what the shard may forget.
-    pub(super) fn propose_outcomes(&mut self, ctx: &mut GroupContext<'_>) {
+    pub(crate) fn propose_outcomes(&mut self, ctx: &mut GroupContext<'_>) {
         while let Some((id, committed)) = self.leader_state.two_phase.outcomes.pop_first() {
             let earliest = if ctx.facts.planted().is(Planted::TimestampPerShard) { None } else { committed };
             let proposed = ctx.clock.next(ctx.facts.now.wall_ms).max(earliest.unwrap_or_default());
-            if !self.replica.propose([encoded(&LogEntry::Decided { proposed, id, committed })]) {
+            if !self.replica.propose([encoded(&LogEntry::LegacyDecided { proposed, id, committed })]) {
                 self.leader_state.two_phase.outcomes.insert(id, committed);
                 return;
             }
@@ -143,7 +143,7 @@ impl Group {
             return;
         }
         let proposed = ctx.clock.next(ctx.facts.now.wall_ms);
-        if self.replica.propose([encoded(&LogEntry::Finished { proposed, ids: ids.clone() })]) {
+        if self.replica.propose([encoded(&LogEntry::LegacyFinished { proposed, ids: ids.clone() })]) {
             self.leader_state.two_phase.forgets.extend(ids);
         }
     }
