@@ -12,7 +12,6 @@ use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::ids::{CoordinatorId, GroupId, LogIndex, Term};
-use proto::legacy::two_phase::TwoPhaseStep;
 use proto::log::compound_entry;
 use proto::log::entry::LogEntry;
 use proto::peer::changed_keys::{Cause, Touched};
@@ -275,16 +274,9 @@ impl Group {
                 };
                 ctx.outbox.answer(position.coordinator, answer);
             }
-            Applied::LegacyOutcome { id, outcome, dots } if id.decider != self.id => {
-                let participant = self.id;
-                if self.led.is_some() {
-                    self.results.steps.push((id.decider, TwoPhaseStep::Finished { id, participant }));
-                }
-                if self.led.is_some() || id.coordinator.node() == me {
-                    let outcome = outcome.map(|outcome| served_by(outcome, me, execution));
-                    let step = TwoPhaseStep::Answered { id, participant, outcome, dots };
-                    ctx.outbox.answer(id.coordinator, Message::TwoPhase { group: id.decider, step });
-                }
+            Applied::LegacyOutcome { id, outcome, dots } => {
+                let outcome = outcome.map(|outcome| served_by(outcome, me, execution));
+                self.report_legacy_outcome(id, outcome, dots, ctx);
             }
             Applied::Read { position, read }
                 if self.led.is_some() || is_awaited_here(position.coordinator, position.incarnation) =>

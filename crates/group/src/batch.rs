@@ -138,7 +138,7 @@ impl Group {
     /// Queues a sub-batch, or repeats the vote for one that is already applied.
     pub fn sub_batch_received(&mut self, sub_batch: Box<SubBatch>, ctx: &mut GroupContext<'_>) {
         self.inherit_locks(ctx);
-        let is_busy = self.awaits_outcome() || self.leader_state.has_legacy_part();
+        let is_busy = self.has_legacy_part();
         match self.batch_leader.locks.held.as_mut().filter(|held| held.id == sub_batch.id) {
             Some(held) if held.attempt >= sub_batch.attempt => {
                 if held.attempt == sub_batch.attempt {

@@ -528,10 +528,10 @@ impl Group {
             && !self.has_read_lease(now.mono)
             && self.waiting_pops.is_empty()
             && self.point_in_time_snapshots.is_empty()
+            && !self.has_legacy_transactions()
             && self.machine.as_shard().is_none_or(|shard| {
                 (newest <= shard.last() || !self.view().leads)
                     && shard.change_history().is_none()
-                    && shard.two_phase().is_empty()
                     && shard.batches().prepared().is_none()
                     && shard.uploads().is_empty()
                     && !shard.state().next_expiry_ms().is_some_and(is_near)

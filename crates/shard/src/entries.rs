@@ -1,10 +1,9 @@
 //! Applies one log entry: finds its time, expires keys, and passes it to the module for its kind.
 //!
-//! The writes of an entry include those of a prepared part that it applies.
+//! The writes of an entry include those of a prepared sub-batch that it applies.
 
 use crate::arbitration::{self, Verdict, keys_of};
 use crate::batch::Batches;
-use crate::legacy::two_phase::TwoPhase;
 use crate::rebuilds::Rebuild;
 use crate::{Applied, MetadataMachine, ShardMachine, StateMachine};
 use bytes::Bytes;
@@ -15,7 +14,7 @@ use proto::ids::{CoordinatorId, ReplicaId};
 use proto::log::batch::BatchId;
 use proto::log::entry::{EntryAction, LogEntry};
 use proto::log::tentative::{Operation, Origin};
-use proto::ops::{Write, single_key};
+use proto::ops::{Transaction, Write, single_key};
 use proto::wire::Reader;
 use smallvec::SmallVec;
 use std::mem::take;
@@ -24,18 +23,6 @@ impl StateMachine {
     /// The commit timestamp that an entry would get if it came next.
     pub fn time_of(&self, entry: Option<&LogEntry>) -> Timestamp {
         entry.map_or(Timestamp::ZERO, LogEntry::proposed).max(self.last().next())
-    }
-
-    /// Whether a part has been prepared, and this entry leaves open whether it belongs to the state
-    /// as of `at`, or carries it out as a part of that state.
-    pub fn awaits_outcome(&self, entry: Option<&LogEntry>, at: Timestamp) -> bool {
-        let Some(part) = self.as_shard().and_then(|shard| shard.two_phase.prepared()) else { return false };
-        match entry {
-            Some(&LogEntry::LegacyDecided { id, committed, .. }) if id == part.id => {
-                committed.is_some_and(|committed| committed <= at)
-            }
-            _ => true,
-        }
     }
 
     /// Applies one committed entry. Bytes that do not decode, including the Raft library's own
@@ -58,15 +45,13 @@ impl StateMachine {
 
     /// Whether the next entry may flush a database.
     pub fn is_flushed_by(&self, entry: Option<&LogEntry>) -> bool {
-        self.as_shard()
-            .zip(entry)
-            .is_some_and(|(shard, entry)| empties(entry, &shard.two_phase, &shard.batches))
+        self.as_shard().zip(entry).is_some_and(|(shard, entry)| empties(entry, &shard.batches))
     }
 
     /// The keys that the next entry may write or evict.
     pub fn keys_changed_by(&self, entry: Option<&LogEntry>) -> Vec<Bytes> {
         let (Some(shard), Some(entry)) = (self.as_shard(), entry) else { return Vec::new() };
-        let keys = changed_by(entry, &shard.two_phase, &shard.batches);
+        let keys = changed_by(entry, &shard.batches);
         keys.into_iter().map(|key| Bytes::copy_from_slice(key)).collect()
     }
 }
@@ -146,9 +131,9 @@ impl ShardMachine {
             && (!self.arbitration.planted.is(Planted::WokenByPushesOnly)
                 || matches!(entry, LogEntry::Write { action: EntryAction::Apply(_), .. }))
         {
-            let keys = written_by(entry, &self.two_phase, &self.batches);
+            let keys = written_by(entry, &self.batches);
             touched.keys.extend(keys.into_iter().map(|key| Bytes::copy_from_slice(key)));
-            touched.is_everything |= empties(entry, &self.two_phase, &self.batches);
+            touched.is_everything |= empties(entry, &self.batches);
         }
         if let Some(&LogEntry::Stepped { by_ms, .. }) = entry.as_deref() {
             self.dedup.ids.keep_longer(by_ms);
@@ -171,7 +156,7 @@ impl ShardMachine {
             self.written_at = at;
         }
         self.dedup.ids.age(at);
-        self.two_phase.age(at);
+        self.batches.legacy.age(at);
         let applied = entry.as_deref_mut().map_or(Applied::Quietly, |entry| self.execute(at, entry));
         if let Some(entry) = entry.as_deref()
             && self.followed.wants_writes()
@@ -194,8 +179,7 @@ impl ShardMachine {
     /// enough for that, and a drained hash is removed as a whole.
     #[cold]
     fn expire_fields_of(&mut self, entry: &LogEntry) {
-        let mut keys: Vec<Bytes> =
-            written_by(entry, &self.two_phase, &self.batches).into_iter().cloned().collect();
+        let mut keys: Vec<Bytes> = written_by(entry, &self.batches).into_iter().cloned().collect();
         if let LogEntry::Write { action: EntryAction::Atomic(transaction), .. } = entry {
             keys.extend(transaction.watches.iter().map(|watch| watch.key.clone()));
         }
@@ -231,7 +215,7 @@ impl ShardMachine {
             }
             LogEntry::Tentative { operation, .. } => return self.resolve(at, operation),
             LogEntry::LegacyDecided { id, committed, .. } => return self.decided(at, *id, *committed),
-            LogEntry::LegacyFinished { ids, .. } => self.two_phase.forget(ids),
+            LogEntry::LegacyFinished { ids, .. } => self.batches.legacy.forget(ids),
             LogEntry::BatchPrepare { sub_batch, .. } => progress = self.prepare_batch(at, take(sub_batch)),
             LogEntry::BatchCommit { commit, .. } => progress = self.commit_batch(at, take(commit)),
             LogEntry::BatchOutcome { id, committed, .. } => progress = self.finish_batch(at, *id, *committed),
@@ -292,11 +276,7 @@ impl ShardMachine {
 /// Most entries have one write of one key.
 type Few<T> = SmallVec<T, 2>;
 
-pub(super) fn writes_of<'a>(
-    entry: &'a LogEntry,
-    two_phase: &'a TwoPhase,
-    batches: &'a Batches,
-) -> Few<&'a Write> {
+pub(super) fn writes_of<'a>(entry: &'a LogEntry, batches: &'a Batches) -> Few<&'a Write> {
     let of_batch = |id: BatchId| {
         let prepared = batches.prepared().filter(|prepared| prepared.sub_batch.id == id);
         prepared.map_or_else(Few::new, |prepared| prepared.sub_batch.writes().collect())
@@ -307,44 +287,32 @@ pub(super) fn writes_of<'a>(
         LogEntry::Tentative { operation, .. } => SmallVec::from([&operation.write]),
         LogEntry::BatchOutcome { committed: Some(_), id, .. } => of_batch(*id),
         LogEntry::BatchCommit { commit, .. } => of_batch(commit.id),
-        LogEntry::Write { action: EntryAction::LegacyCommit(part), .. } => {
-            part.transaction.writes().collect()
+        LogEntry::Write { action: EntryAction::LegacyCommit(_), .. } | LogEntry::LegacyDecided { .. } => {
+            batches.legacy.applied_by(entry).into_iter().flat_map(Transaction::writes).collect()
         }
-        LogEntry::LegacyDecided { committed: Some(_), id, .. } => two_phase
-            .prepared()
-            .filter(|part| part.id == *id)
-            .map_or_else(Few::new, |part| part.transaction.writes().collect()),
         _ => Few::new(),
     }
 }
 
 /// The keys that an entry writes.
-pub(super) fn written_by<'a>(
-    entry: &'a LogEntry,
-    two_phase: &'a TwoPhase,
-    batches: &'a Batches,
-) -> Few<&'a Bytes> {
+pub(super) fn written_by<'a>(entry: &'a LogEntry, batches: &'a Batches) -> Few<&'a Bytes> {
     if let LogEntry::Tentative { operation, .. } = entry
         && let Some(key) = single_key(&operation.write)
     {
         return SmallVec::from([key]);
     }
-    writes_of(entry, two_phase, batches).into_iter().flat_map(keys_of).collect()
+    writes_of(entry, batches).into_iter().flat_map(keys_of).collect()
 }
 
 /// The keys that an entry writes or evicts.
-pub(super) fn changed_by<'a>(
-    entry: &'a LogEntry,
-    two_phase: &'a TwoPhase,
-    batches: &'a Batches,
-) -> Few<&'a Bytes> {
+pub(super) fn changed_by<'a>(entry: &'a LogEntry, batches: &'a Batches) -> Few<&'a Bytes> {
     match entry {
         LogEntry::Evict { victims, .. } => victims.keys.iter().map(|(key, _)| key).collect(),
-        _ => written_by(entry, two_phase, batches),
+        _ => written_by(entry, batches),
     }
 }
 
 /// Whether an entry empties the shard, or a database in it.
-pub(super) fn empties(entry: &LogEntry, two_phase: &TwoPhase, batches: &Batches) -> bool {
-    writes_of(entry, two_phase, batches).into_iter().any(Write::is_flush)
+pub(super) fn empties(entry: &LogEntry, batches: &Batches) -> bool {
+    writes_of(entry, batches).into_iter().any(Write::is_flush)
 }

@@ -94,8 +94,7 @@ impl ShardMachine {
         if are_left {
             reached(Mark::ExpirySpread);
         }
-        let written =
-            entry.map(|entry| written_by(entry, &self.two_phase, &self.batches)).unwrap_or_default();
+        let written = entry.map(|entry| written_by(entry, &self.batches)).unwrap_or_default();
         let mut expired: Vec<Expired> =
             written.into_iter().filter_map(|key| self.state.settle(key)).collect();
         expired.extend(self.state.sweep(match entry {
@@ -137,7 +136,7 @@ impl ShardMachine {
         let mut evicted = Vec::with_capacity(victims.keys.len());
         prefetch(Access::Write, victims.keys.iter().map(|(key, _)| (&self.state, KeyPlace::of(key))));
         for (key, version) in &victims.keys {
-            let is_locked = self.two_phase.prepared().is_some()
+            let is_locked = self.batches.legacy.locks_shard()
                 || self.batches.prepared().is_some_and(|prepared| prepared.locks.cover(Some([key])));
             let removed = if is_locked { None } else { self.state.remove_version(key, *version, at) };
             let Some(item) = removed else {

@@ -63,10 +63,10 @@ impl Followed {
 impl ShardMachine {
     /// Records the keys that an entry is about to change. `follow_result` refines the record.
     pub(super) fn follow_entry(&mut self, entry: &LogEntry) {
-        if empties(entry, &self.two_phase, &self.batches) {
+        if empties(entry, &self.batches) {
             self.followed.since = None;
         }
-        let keys = changed_by(entry, &self.two_phase, &self.batches);
+        let keys = changed_by(entry, &self.batches);
         let changes = keys.into_iter().map(|key| (Bytes::copy_from_slice(key), KeyChange::Other));
         self.followed.changes.extend(changes);
     }

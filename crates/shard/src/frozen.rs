@@ -197,10 +197,9 @@ impl StateMachine {
         };
         let ShardMachine { dedup, arbitration, filters, .. } = &**shard;
         let lacks_locks = arbitration.planted.is(Planted::LocksNotInSnapshot);
-        let nothing = (&TwoPhase::default(), &Batches::default());
-        let (two_phase, batches) = if lacks_locks { nothing } else { (&shard.two_phase, &shard.batches) };
+        let batches = if lacks_locks { &Batches::default() } else { &shard.batches };
         sections.push(&first_tables(shard, dedup), true);
-        sections.push(two_phase, !two_phase.is_empty());
+        sections.push(&batches.legacy, !batches.legacy.is_empty());
         sections.push(batches, !batches.is_unused());
         sections.push(&history, history.is_some());
         sections.push(&staged, !staged.is_empty());
@@ -271,6 +270,7 @@ impl StateMachine {
         };
         let (two_phase, rest) = optional::<TwoPhase>(rest)?;
         let (mut batches, rest) = optional::<Batches>(rest)?;
+        batches.legacy = two_phase;
         let (history, rest) = optional::<Option<StoredChangeHistory>>(rest)?;
         let (staged, rest) = optional::<Vec<Bytes>>(rest)?;
         let (quota, filters, accounts, migration, uploads) = decoded.restore_later_sections(rest)?;
@@ -283,7 +283,7 @@ impl StateMachine {
         let is_valid = batches.restore_staged(&staged)
             && counts.into_iter().all(|bytes| bytes <= MAX_COUNTED_BYTES)
             && (quota.is_none() || filters.are_for(&origins))
-            && self.owns_tables(&decoded.arbitration, &two_phase, &batches);
+            && self.owns_tables(&decoded.arbitration, &batches);
         if !is_valid {
             return None;
         }
@@ -310,7 +310,6 @@ impl StateMachine {
         shard.filters = filters;
         shard.written_at = decoded.last;
         shard.followed.since = None;
-        shard.two_phase = two_phase;
         shard.batches = batches;
         shard.uploads = uploads;
         shard.change_history = history;

@@ -6,7 +6,6 @@
 use crate::StateMachine;
 use crate::arbitration::Arbitration;
 use crate::batch::{Batches, PreparedSubBatch};
-use crate::legacy::two_phase::TwoPhase;
 use bytes::Bytes;
 use proto::log::batch::SubBatch;
 use proto::log::entry::{EntryAction, LogEntry};
@@ -62,18 +61,13 @@ impl StateMachine {
             && self.owns_steps(&sub_batch.watches, &sub_batch.steps)
     }
 
-    pub(super) fn owns_tables(
-        &self,
-        arbitration: &Arbitration,
-        two_phase: &TwoPhase,
-        batches: &Batches,
-    ) -> bool {
+    pub(super) fn owns_tables(&self, arbitration: &Arbitration, batches: &Batches) -> bool {
         let owns_prepared = |PreparedSubBatch { sub_batch, locks, saved, .. }: &PreparedSubBatch| {
             self.owns_sub_batch(sub_batch)
                 && locks.named().iter().chain(saved.keys()).all(|key| self.owns_key(key))
         };
         arbitration.keys_with_history().all(|key| self.owns_key(key))
-            && two_phase.prepared().is_none_or(|prepared| self.owns_transaction(&prepared.transaction))
+            && batches.legacy.transaction().is_none_or(|prepared| self.owns_transaction(prepared))
             && batches.prepared().is_none_or(owns_prepared)
     }
 

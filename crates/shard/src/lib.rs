@@ -77,7 +77,6 @@ use bytes::Bytes;
 use change_history::ChangeHistory;
 use dedup::IndependentReplies;
 use instruments::Planted;
-use legacy::two_phase::TwoPhase;
 use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::{NodeId, Slot};
@@ -186,7 +185,6 @@ pub struct ShardMachine {
     /// Its expiry is held while this is a migration.
     migration: Stage,
     filters: OriginFilters,
-    two_phase: TwoPhase,
     batches: Batches,
     uploads: Uploads,
     /// The recent changes, if any key is watched.
@@ -241,7 +239,6 @@ impl StateMachine {
             tally: Tally::default(),
             followed: Followed::default(),
             earlier_versions: None,
-            two_phase: TwoPhase::default(),
             batches: Batches::default(),
             uploads: Uploads::default(),
             change_history: None,
@@ -403,11 +400,6 @@ impl ShardMachine {
         &self.filters
     }
 
-    /// Cross-shard transactions without a sequencer.
-    pub fn two_phase(&self) -> &TwoPhase {
-        &self.two_phase
-    }
-
     /// The large values that wait for their writes.
     #[inline]
     pub fn uploads(&self) -> &Uploads {
@@ -519,7 +511,7 @@ impl ShardMachine {
         }
         assert!(self.safe_time() <= self.state.last(), "the safe time is ahead of the log");
         assert!(
-            self.two_phase.prepared().is_none() || self.batches.prepared().is_none(),
+            !self.batches.legacy.locks_shard() || self.batches.prepared().is_none(),
             "a shard holds two prepared parts"
         );
     }

@@ -24,7 +24,7 @@ pub fn ends_before(
     comes: Timestamp,
     at: Timestamp,
 ) -> bool {
-    comes > at && !machine.awaits_outcome(entry, at)
+    comes > at && !machine.awaits_legacy_outcome(entry, at)
 }
 
 /// The sub-batch that was waiting when a state was captured.

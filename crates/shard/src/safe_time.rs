@@ -67,13 +67,12 @@ impl ShardMachine {
         }
     }
 
-    /// The time of the entry that took the locks, if they block the operation. The part of a
-    /// transaction without a sequencer locks all keys.
+    /// The time of the entry that took the locks, if they block the operation.
     fn locked_since(&self, is_blocked: impl FnOnce(&KeyLocks) -> bool) -> Option<Timestamp> {
         match self.batches.prepared() {
             Some(prepared) => is_blocked(&prepared.locks).then_some(prepared.locked_at),
             None if self.arbitration.planted.is(Planted::OldPartLocksNothing) => None,
-            None => self.two_phase.prepared().map(|prepared| prepared.at),
+            None => self.batches.legacy.locked_since(),
         }
     }
 }

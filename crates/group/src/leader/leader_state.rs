@@ -47,7 +47,7 @@ pub(crate) struct EncodedBatch {
     /// The data of each Raft entry.
     pub(crate) entries: SmallVec<Bytes, 2>,
     /// Whether the last one is the part of a transaction without a sequencer.
-    pub(crate) prepares: bool,
+    pub(crate) ends_in_legacy_prepare: bool,
 }
 
 /// The progress of the newest `Expire`.
@@ -69,7 +69,7 @@ pub struct LeaderState {
     /// The batch and the attempt of the one sub-batch in the queue.
     queued_sub_batch: Option<(BatchId, u32)>,
     /// False if no queued proposal is the part of a transaction without a sequencer.
-    may_have_legacy_part: bool,
+    may_have_legacy_prepare: bool,
     queued_evictions: usize,
     accepted: AcceptedWrites,
     /// For each origin the newest tentative write that waits, or was proposed in this leadership.
@@ -162,16 +162,16 @@ impl LeaderState {
         let deadline = Deadline::excusing(Duration::ZERO, at, excused)
             .with_allowance_from(*self.allowance_from.get_or_insert(excused));
         let proposal = Proposal::Write { forward, deadline, refused };
-        self.may_have_legacy_part |= proposal.prepares();
+        self.may_have_legacy_prepare |= proposal.is_legacy_prepare();
         self.push(proposal);
         Acceptance::Accepted
     }
 
     /// Whether the part of a transaction without a sequencer is queued.
-    pub(crate) fn has_legacy_part(&mut self) -> bool {
-        self.may_have_legacy_part =
-            self.may_have_legacy_part && self.proposals.iter().any(Proposal::prepares);
-        self.may_have_legacy_part
+    pub(crate) fn has_queued_legacy_prepare(&mut self) -> bool {
+        self.may_have_legacy_prepare =
+            self.may_have_legacy_prepare && self.proposals.iter().any(Proposal::is_legacy_prepare);
+        self.may_have_legacy_prepare
     }
 
     /// Whether a tentative write may be proposed next, given a state with these `marks`: the queue
@@ -485,7 +485,7 @@ impl LeaderState {
         let mut compound = CompoundBuilder::default();
         let mut count = 0;
         let mut bytes = 0;
-        while !batch.prepares
+        while !batch.ends_in_legacy_prepare
             && let Some(next) = self.proposals.front_mut()
         {
             let queued_bytes = weight(next);
@@ -539,7 +539,7 @@ impl LeaderState {
                 }
                 count += 1;
                 bytes += queued_bytes;
-                batch.prepares = next.prepares();
+                batch.ends_in_legacy_prepare = next.is_legacy_prepare();
             }
             let unlocks = matches!(next, Proposal::BatchOutcome { .. } | Proposal::BatchCommit(_));
             self.proposal_bytes -= queued_bytes;

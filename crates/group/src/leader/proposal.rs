@@ -96,12 +96,7 @@ impl Proposal {
     /// Whether it may be part of a compound entry. The others change what may be read or proposed,
     /// which a leader tracks by log index.
     pub(crate) fn may_share_entry(&self) -> bool {
-        matches!(self, Proposal::Write { .. } | Proposal::Tentative(_)) && !self.prepares()
-    }
-
-    /// Whether nothing may follow it before it is applied.
-    pub(crate) fn prepares(&self) -> bool {
-        matches!(self, Proposal::Write { forward, .. } if matches!(forward.action, EntryAction::LegacyPrepare(_)))
+        matches!(self, Proposal::Write { .. } | Proposal::Tentative(_)) && !self.is_legacy_prepare()
     }
 }
 

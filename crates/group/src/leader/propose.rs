@@ -38,10 +38,10 @@ impl Group {
     /// Proposes the queued writes in batches.
     pub(crate) fn propose(&mut self, ctx: &mut GroupContext<'_>) {
         self.inherit_locks(ctx);
-        self.propose_outcomes(ctx);
+        self.propose_legacy_outcomes(ctx);
         let ignores_part = ctx.facts.planted().is(Planted::WriteThroughLock)
             || ctx.facts.planted().is(Planted::OldPartLocksNothing);
-        if self.awaits_outcome() && !ignores_part {
+        if self.awaits_legacy_outcome() && !ignores_part {
             return;
         }
         if self.outcome_due().is_some() {
@@ -121,7 +121,7 @@ impl Group {
             admitter.closed.prune(admitter.shard.dedup());
             self.leader_state.keep_step(ctx.facts.time.newest_step(), self.machine.last(), admitter.at);
         }
-        let EncodedBatch { entries, prepares } = self.leader_state.next_batch(
+        let EncodedBatch { entries, ends_in_legacy_prepare } = self.leader_state.next_batch(
             now.mono,
             excused,
             || ctx.clock.next(now.wall_ms),
@@ -149,9 +149,9 @@ impl Group {
             return false;
         }
         self.growing.proposed(self.view().last);
-        if prepares {
-            self.prepares();
+        if ends_in_legacy_prepare {
+            self.legacy_prepare_proposed();
         }
-        !prepares
+        !ends_in_legacy_prepare
     }
 }

@@ -8,14 +8,17 @@
 //!
 //! The state machine applies the entries.
 
+use crate::leader::proposal::Proposal;
 use crate::{Group, GroupContext};
 use bytes::Bytes;
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::legacy::two_phase::{TransactionId, TwoPhaseStep};
-use proto::log::entry::LogEntry;
+use proto::log::entry::{EntryAction, LogEntry};
+use proto::log::tentative::Dots;
 use proto::peer::Message;
+use proto::request::outcome::Outcome;
 use proto::time::Mono;
 use shard::Fate;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,21 +47,37 @@ pub(crate) struct TwoPhaseLeader {
     told_at: Mono,
 }
 
+impl Proposal {
+    /// Whether it prepares a part. Nothing may follow it before it is applied.
+    pub(crate) fn is_legacy_prepare(&self) -> bool {
+        matches!(self, Proposal::Write { forward, .. } if matches!(forward.action, EntryAction::LegacyPrepare(_)))
+    }
+}
+
 impl Group {
+    /// Whether its shard remembers any such transaction.
+    pub fn has_legacy_transactions(&self) -> bool {
+        self.machine.as_shard().is_some_and(|shard| !shard.two_phase().is_empty())
+    }
+
+    /// Whether a part is prepared, proposed or queued. A batch that waited for it could deadlock.
+    pub(crate) fn has_legacy_part(&mut self) -> bool {
+        self.awaits_legacy_outcome() || self.leader_state.has_queued_legacy_prepare()
+    }
+
     /// Whether nothing but an outcome may be proposed.
-    pub(crate) fn awaits_outcome(&self) -> bool {
-        let is_prepared =
-            || self.machine.as_shard().is_some_and(|shard| shard.two_phase().prepared().is_some());
+    pub(crate) fn awaits_legacy_outcome(&self) -> bool {
+        let is_prepared = || self.machine.as_shard().is_some_and(|shard| shard.two_phase().locks_shard());
         self.leader_state.two_phase.preparing > self.applied.0 || is_prepared()
     }
 
     /// An entry that prepares a part has just been proposed.
-    pub(crate) fn prepares(&mut self) {
+    pub(crate) fn legacy_prepare_proposed(&mut self) {
         self.leader_state.two_phase.preparing = self.view().last;
     }
 
     /// Proposes outcomes, and what the shard may forget.
-    pub(crate) fn propose_outcomes(&mut self, ctx: &mut GroupContext<'_>) {
+    pub(crate) fn propose_legacy_outcomes(&mut self, ctx: &mut GroupContext<'_>) {
         while let Some((id, committed)) = self.leader_state.two_phase.outcomes.pop_first() {
             let earliest = if ctx.facts.planted().is(Planted::TimestampPerShard) { None } else { committed };
             let proposed = ctx.clock.next(ctx.facts.now.wall_ms).max(earliest.unwrap_or_default());
@@ -66,6 +85,28 @@ impl Group {
                 self.leader_state.two_phase.outcomes.insert(id, committed);
                 return;
             }
+        }
+    }
+
+    /// Reports that a participant has applied an outcome, to the shard that has decided it and to
+    /// the coordinator.
+    pub(crate) fn report_legacy_outcome(
+        &mut self,
+        id: TransactionId,
+        outcome: Option<Outcome>,
+        dots: Dots,
+        ctx: &mut GroupContext<'_>,
+    ) {
+        let participant = self.id;
+        if id.decider == participant {
+            return;
+        }
+        if self.led.is_some() {
+            self.results.steps.push((id.decider, TwoPhaseStep::Finished { id, participant }));
+        }
+        if self.led.is_some() || id.coordinator.node() == ctx.outbox.me() {
+            let step = TwoPhaseStep::Answered { id, participant, outcome, dots };
+            ctx.outbox.answer(id.coordinator, Message::TwoPhase { group: id.decider, step });
         }
     }
 
@@ -102,7 +143,7 @@ impl Group {
     }
 
     /// Looks for transactions that are not at their end. Called once per tick.
-    pub fn check_transactions(&mut self, now: Mono, ctx: &mut GroupContext<'_>) {
+    pub fn check_legacy_transactions(&mut self, now: Mono, ctx: &mut GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard().filter(|shard| !shard.two_phase().is_empty()) else {
             return;
         };

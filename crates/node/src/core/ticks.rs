@@ -159,13 +159,11 @@ impl Core {
             &self.eviction,
         );
         limit_backlogs(&env.facts, &mut env.replicas, &env.memory);
-        let has_some = |group: &Group| {
-            group.shard().is_some_and(|shard| !shard.two_phase().is_empty()) && group.view().serves
-        };
+        let has_some = |group: &Group| group.has_legacy_transactions() && group.view().serves;
         let with_transactions: Vec<GroupId> =
             env.replicas.groups.iter().filter(|(_, group)| has_some(group)).map(|(id, _)| *id).collect();
         for id in with_transactions {
-            self.with_group(id, |group, ctx| group.check_transactions(now, ctx));
+            self.with_group(id, |group, ctx| group.check_legacy_transactions(now, ctx));
         }
         self.drop_abandoned_uploads();
         let tick = self.env.facts.config.tick;

@@ -18,6 +18,7 @@ pub(crate) mod trial;
 
 use super::ShardMachine;
 use super::dedup::ChannelOrder;
+use crate::legacy::two_phase::TwoPhase;
 use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
@@ -48,6 +49,9 @@ pub struct Batches {
     /// In the home shard: each shard's last committed batch, with its commit time. A shard has the
     /// outcomes of the earlier ones, or it could not have prepared this one.
     commits: BTreeMap<GroupId, (BatchId, Timestamp)>,
+    /// Transactions without a sequencer. A snapshot has them in a section of their own.
+    #[serde(skip)]
+    pub(crate) legacy: TwoPhase,
 }
 
 /// A sub-batch that waits for its outcome.
@@ -201,7 +205,7 @@ impl ShardMachine {
                 sub_batch.id > self.batches.decided || self.arbitration.planted.is(Planted::PreparesTooLate)
             }
         };
-        if !is_allowed || self.two_phase.prepared().is_some() {
+        if !is_allowed || self.batches.legacy.locks_shard() {
             return None; // no leader proposes such a sub-batch
         }
         if let Some(chunk) = &sub_batch.chunk {

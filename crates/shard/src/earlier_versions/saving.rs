@@ -6,7 +6,6 @@ use crate::arbitration::{is_first_attempt, keys_of};
 use crate::batch::{BatchProgress, Batches};
 use crate::dedup::IdState;
 use crate::entries::{changed_by, empties, writes_of};
-use crate::legacy::two_phase::TwoPhase;
 use crate::{Applied, ShardMachine, StateMachine};
 use bytes::Bytes;
 use datatypes::growth::edited_places;
@@ -60,16 +59,12 @@ fn own_bytes(earlier: &Item, current: Option<ItemRef<'_>>, named_places: usize) 
 }
 
 /// The keys that an entry may change, each once, with the number of places that it names in each.
-fn changed_places<'a>(
-    entry: &'a LogEntry,
-    two_phase: &'a TwoPhase,
-    batches: &'a Batches,
-) -> SmallVec<(&'a Bytes, usize), 1> {
+fn changed_places<'a>(entry: &'a LogEntry, batches: &'a Batches) -> SmallVec<(&'a Bytes, usize), 1> {
     if let LogEntry::Evict { .. } = entry {
-        return changed_by(entry, two_phase, batches).into_iter().map(|key| (key, 0)).collect();
+        return changed_by(entry, batches).into_iter().map(|key| (key, 0)).collect();
     }
     let mut changed = SmallVec::<(&Bytes, usize), 1>::new();
-    for write in writes_of(entry, two_phase, batches) {
+    for write in writes_of(entry, batches) {
         let places = edited_places(write);
         match single_key(write) {
             Some(key) => changed.push((key, places)),
@@ -221,13 +216,10 @@ impl ShardMachine {
     pub(crate) fn versions_before(&self, entry: &LogEntry, at: Timestamp) -> Option<Before> {
         let versions = self.earlier_versions().filter(|versions| versions.are_needed_at(at))?;
         let lists_origin = matches!(entry, LogEntry::Rebuilt { .. } | LogEntry::Admitted { .. });
-        if lists_origin
-            || self.two_phase.prepared().is_some()
-            || empties(entry, &self.two_phase, &self.batches)
-        {
+        if lists_origin || self.batches.legacy.locks_shard() || empties(entry, &self.batches) {
             return Some(Before { moves_base: true, ..Before::default() });
         }
-        let keys = changed_places(entry, &self.two_phase, &self.batches);
+        let keys = changed_places(entry, &self.batches);
         let earlier = |(key, places): (&Bytes, usize)| {
             let item = self.state.stored(key).map(ItemRef::to_item);
             EarlierVersion { places, ..self.version_with(key, item, at) }

@@ -8,14 +8,18 @@
 //! The deciding shard keeps a commit record until all participants have the outcome. A participant
 //! queries it if the coordinator is unresponsive. If the transaction is not committed by then, the
 //! deciding shard aborts it permanently.
+//!
+//! Current code holds this state in `Batches::legacy`, and sees a prepared part only through
+//! `locks_shard`, `locked_since`, `transaction` and `applied_by`.
 
 use crate::client_writes::done;
 use crate::limits::MAX_UNFINISHED_TRANSACTIONS;
-use crate::{Applied, ShardMachine};
+use crate::{Applied, ShardMachine, StateMachine};
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::legacy::two_phase::{Commit, Prepare, TransactionId};
+use proto::log::entry::{EntryAction, LogEntry};
 use proto::log::tentative::Dots;
 use proto::ops::Transaction;
 use proto::request::error::{ErrorKind, Failure};
@@ -72,6 +76,34 @@ impl TwoPhase {
         self.prepared.is_none() && self.refused.is_empty() && self.committed.is_empty()
     }
 
+    /// Whether a part waits for its outcome. It locks all keys, and excludes a sub-batch.
+    #[inline]
+    pub fn locks_shard(&self) -> bool {
+        self.prepared.is_some()
+    }
+
+    /// When the part that locks the shard was prepared.
+    #[inline]
+    pub(crate) fn locked_since(&self) -> Option<Timestamp> {
+        self.prepared().map(|prepared| prepared.at)
+    }
+
+    /// The steps of the part that locks the shard.
+    pub(crate) fn transaction(&self) -> Option<&Transaction> {
+        self.prepared().map(|prepared| &prepared.transaction)
+    }
+
+    /// The steps that an entry applies, if it commits a transaction or has its outcome.
+    pub(crate) fn applied_by<'a>(&'a self, entry: &'a LogEntry) -> Option<&'a Transaction> {
+        match entry {
+            LogEntry::Write { action: EntryAction::LegacyCommit(part), .. } => Some(&part.transaction),
+            LogEntry::LegacyDecided { committed: Some(_), id, .. } => {
+                self.prepared().filter(|part| part.id == *id).map(|part| &part.transaction)
+            }
+            _ => None,
+        }
+    }
+
     /// The part that waits for its outcome.
     pub fn prepared(&self) -> Option<&Prepared> {
         self.prepared.as_deref()
@@ -110,16 +142,35 @@ fn refused(why: &str) -> Outcome {
     Outcome::Failed(Failure::new(ErrorKind::Retry, why))
 }
 
+impl StateMachine {
+    /// Whether a part has been prepared, and this entry leaves open whether it belongs to the state
+    /// as of `at`, or carries it out as a part of that state.
+    pub(crate) fn awaits_legacy_outcome(&self, entry: Option<&LogEntry>, at: Timestamp) -> bool {
+        let Some(part) = self.as_shard().and_then(|shard| shard.two_phase().prepared()) else { return false };
+        match entry {
+            Some(&LogEntry::LegacyDecided { id, committed, .. }) if id == part.id => {
+                committed.is_some_and(|committed| committed <= at)
+            }
+            _ => true,
+        }
+    }
+}
+
 impl ShardMachine {
+    /// Its transactions without a sequencer.
+    pub fn two_phase(&self) -> &TwoPhase {
+        &self.batches.legacy
+    }
+
     /// Why no part of this transaction may be carried out here any more, if so.
     fn hindrance(&self, at: Timestamp, id: &TransactionId) -> Option<&'static str> {
         let is_late = at > id.latest && !self.arbitration.planted.is(Planted::PreparesTooLate)
-            || self.two_phase.refused.contains(&(id.latest, *id));
+            || self.batches.legacy.refused.contains(&(id.latest, *id));
         if is_late {
             return Some(stored_errors::TRANSACTION_TOO_LATE);
         }
         // No leader proposes one meanwhile.
-        (self.two_phase.prepared.is_some() || self.batches.prepared().is_some())
+        (self.batches.legacy.locks_shard() || self.batches.prepared().is_some())
             .then_some(stored_errors::TRANSACTION_IN_PROGRESS)
     }
 
@@ -134,7 +185,7 @@ impl ShardMachine {
         }
         let transaction = Transaction { watches: Vec::new(), ..part.transaction };
         if !(transaction.steps.is_empty() && self.arbitration.planted.is(Planted::WatchedNotLocked)) {
-            self.two_phase.prepared = Some(Box::new(Prepared { id: part.id, at, transaction }));
+            self.batches.legacy.prepared = Some(Box::new(Prepared { id: part.id, at, transaction }));
         }
         done(Reply::Int(1), Timestamp::ZERO, at)
     }
@@ -144,7 +195,7 @@ impl ShardMachine {
         if let Some(why) = self.hindrance(at, &part.id) {
             return refused(why);
         }
-        if self.two_phase.committed.len() >= MAX_UNFINISHED_TRANSACTIONS {
+        if self.batches.legacy.committed.len() >= MAX_UNFINISHED_TRANSACTIONS {
             return refused(
                 "too many transactions over several shards wait for shards that do not answer; nothing was applied",
             );
@@ -152,7 +203,7 @@ impl ShardMachine {
         let outcome = self.apply_atomic(at, &part.transaction, dots);
         if !matches!(outcome, Outcome::Done { reply: Reply::NilArray, .. }) {
             let committed = Committed { at, participants: part.participants.clone() };
-            self.two_phase.committed.insert(part.id, committed);
+            self.batches.legacy.committed.insert(part.id, committed);
         }
         outcome
     }
@@ -165,7 +216,7 @@ impl ShardMachine {
         id: TransactionId,
         committed: Option<Timestamp>,
     ) -> Applied {
-        let prepared = self.two_phase.prepared.take_if(|prepared| prepared.id == id);
+        let prepared = self.batches.legacy.prepared.take_if(|prepared| prepared.id == id);
         let mut outcome = None;
         let mut dots = Dots::NONE;
         if let Some(committed) = committed {
@@ -173,8 +224,8 @@ impl ShardMachine {
                 outcome = Some(self.apply_atomic(at, &prepared.transaction, &mut dots));
                 self.backdate_changes(committed);
             }
-        } else if at <= id.latest && !self.two_phase.committed.contains_key(&id) {
-            self.two_phase.refused.insert((id.latest, id));
+        } else if at <= id.latest && !self.batches.legacy.committed.contains_key(&id) {
+            self.batches.legacy.refused.insert((id.latest, id));
         }
         Applied::LegacyOutcome { id, outcome, dots }
     }
