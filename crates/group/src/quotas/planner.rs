@@ -41,7 +41,7 @@ pub(super) struct Planner {
 
 /// One part of one shard's quota.
 #[derive(Clone, Copy, Debug)]
-struct Part {
+struct Allotment {
     quota: u64,
     /// The most that it can be, because of an order in flight.
     charged: u64,
@@ -88,7 +88,7 @@ impl Planner {
         let budget = Quota::of_budget(budget_bytes).parts();
         let first = first_quota(budget_bytes, count).parts();
         let planned = [0, 1, 2].map(|nth| {
-            let part = |shard: &Shard| Part {
+            let allotment = |shard: &Shard| Allotment {
                 quota: shard.report.quota.parts()[nth],
                 charged: shard
                     .ordered
@@ -99,7 +99,11 @@ impl Planner {
             };
             // A shard that has not reported is assumed to have its first quota.
             let unknown = first[nth] * (count - self.shards.len().min(count)) as u64;
-            divide(budget[nth] - unknown, first[nth], &self.shards.values().map(part).collect::<Vec<_>>())
+            divide(
+                budget[nth] - unknown,
+                first[nth],
+                &self.shards.values().map(allotment).collect::<Vec<_>>(),
+            )
         });
         let mut orders = Vec::new();
         for (nth, shard) in self.shards.values_mut().enumerate() {
@@ -116,35 +120,36 @@ impl Planner {
 }
 
 /// The next quotas for one part of the budget. `first` is the quota with which a shard begins.
-fn divide(budget: u64, first: u64, parts: &[Part]) -> Vec<u64> {
+fn divide(budget: u64, first: u64, allotments: &[Allotment]) -> Vec<u64> {
     let least = first / 4;
-    let targets = targets(budget, least, parts);
-    let is_needy = |part: &Part, target: u64| {
-        (is_pressed(part.used, part.quota) || part.quota < least)
-            && target.saturating_sub(part.quota) > part.quota / 4
+    let targets = targets(budget, least, allotments);
+    let is_needy = |allotment: &Allotment, target: u64| {
+        (is_pressed(allotment.used, allotment.quota) || allotment.quota < least)
+            && target.saturating_sub(allotment.quota) > allotment.quota / 4
     };
-    let all = || parts.iter().zip(targets.iter().copied());
-    let needy = || all().filter(|(part, target)| is_needy(part, *target));
-    let need: u128 = needy().map(|(part, target)| u128::from(target.saturating_sub(part.charged))).sum();
-    let charged: u128 = parts.iter().map(|part| u128::from(part.charged)).sum();
+    let all = || allotments.iter().zip(targets.iter().copied());
+    let needy = || all().filter(|(allotment, target)| is_needy(allotment, *target));
+    let need: u128 =
+        needy().map(|(allotment, target)| u128::from(target.saturating_sub(allotment.charged))).sum();
+    let charged: u128 = allotments.iter().map(|allotment| u128::from(allotment.charged)).sum();
     let free = u128::from(budget).saturating_sub(charged);
     let lack = (charged + need).saturating_sub(u128::from(budget));
     // Shards keep their first quota as long as the larger ones can give enough.
     let spare: u128 =
-        all().map(|(part, target)| u128::from(part.quota.saturating_sub(target.max(first)))).sum();
+        all().map(|(allotment, target)| u128::from(allotment.quota.saturating_sub(target.max(first)))).sum();
     let kept = if spare >= lack { first } else { 0 };
     // A shard that is still growing should not have to ask again at once.
     let bonus = free.saturating_sub(need) / (2 * needy().count().max(1) as u128);
-    let next = |(part, target): (&Part, u64)| {
-        if !part.is_ready {
-            part.quota
-        } else if is_needy(part, target) {
-            let wanted = u128::from(target.saturating_sub(part.charged));
-            part.charged + (wanted * free.min(need) / need.max(1) + bonus) as u64
+    let next = |(allotment, target): (&Allotment, u64)| {
+        if !allotment.is_ready {
+            allotment.quota
+        } else if is_needy(allotment, target) {
+            let wanted = u128::from(target.saturating_sub(allotment.charged));
+            allotment.charged + (wanted * free.min(need) / need.max(1) + bonus) as u64
         } else if lack > 0 {
-            part.quota.min(target.max(kept).max(part.used.saturating_sub(LOWERING_STEP_BYTES)))
+            allotment.quota.min(target.max(kept).max(allotment.used.saturating_sub(LOWERING_STEP_BYTES)))
         } else {
-            part.quota
+            allotment.quota
         }
     };
     all().map(next).collect()
@@ -152,13 +157,17 @@ fn divide(budget: u64, first: u64, parts: &[Part]) -> Vec<u64> {
 
 /// The quota that each shard should have. Shortened hashes stay short, so no shard gets a reserve
 /// at the cost of what another needs.
-fn targets(budget: u64, least: u64, parts: &[Part]) -> Vec<u64> {
-    let needs: Vec<u64> =
-        parts.iter().map(|part| part.used.saturating_add(part.used / 2).max(least)).collect();
+fn targets(budget: u64, least: u64, allotments: &[Allotment]) -> Vec<u64> {
+    let needs: Vec<u64> = allotments
+        .iter()
+        .map(|allotment| allotment.used.saturating_add(allotment.used / 2).max(least))
+        .collect();
     let cut = fair_share(budget, &needs);
     let spare = u128::from(budget - needs.iter().map(|need| cut.min(*need)).sum::<u64>());
-    let all = || parts.iter().zip(needs.iter().copied());
-    let reserve = |(part, need): (&Part, u64)| u128::from(part.used.saturating_mul(4).saturating_sub(need));
+    let all = || allotments.iter().zip(needs.iter().copied());
+    let reserve = |(allotment, need): (&Allotment, u64)| {
+        u128::from(allotment.used.saturating_mul(4).saturating_sub(need))
+    };
     let reserves: u128 = all().map(reserve).sum();
     all().map(|it| cut.min(it.1) + (reserve(it) * spare.min(reserves) / reserves.max(1)) as u64).collect()
 }
@@ -187,13 +196,14 @@ mod tests {
     /// Plans until nothing changes, for shards that would use these sizes.
     fn settle(budget: u64, quotas: &mut Vec<u64>, demands: &[u64]) {
         for _ in 0..200 {
-            let part = |(&quota, &demand): (&u64, &u64)| Part {
+            let allotment = |(&quota, &demand): (&u64, &u64)| Allotment {
                 quota,
                 charged: quota,
                 used: demand.min(quota),
                 is_ready: true,
             };
-            let next = divide(budget, budget / 64, &quotas.iter().zip(demands).map(part).collect::<Vec<_>>());
+            let next =
+                divide(budget, budget / 64, &quotas.iter().zip(demands).map(allotment).collect::<Vec<_>>());
             let highest: u64 = next.iter().zip(&*quotas).map(|(next, old)| *next.max(old)).sum();
             assert!(highest <= budget.max(quotas.iter().sum()), "a quota rises before another has fallen");
             if next == std::mem::replace(quotas, next.clone()) {

@@ -26,12 +26,12 @@ use worker::status::BatchStats;
 /// A copy of one worker's part of the status and statistics, which any thread can combine.
 #[derive(Debug)]
 pub struct CoreFigures {
-    part: Part,
+    status: WorkerStatus,
     stats: InfoStats,
 }
 
 #[derive(Debug)]
-enum Part {
+enum WorkerStatus {
     First(Box<Status>),
     Further(Box<Addition>),
 }
@@ -65,9 +65,9 @@ impl CoreFigures {
     /// # Panics
     /// Unless these are the figures of its workers, in their order.
     pub fn combine<'a>(workers: impl IntoIterator<Item = &'a CoreFigures>) -> (Status, InfoStats) {
-        let add = |all, worker: &CoreFigures| match (all, &worker.part) {
-            (None, Part::First(status)) => Some((Status::clone(status), worker.stats)),
-            (Some((status, stats)), Part::Further(addition)) => {
+        let add = |all, worker: &CoreFigures| match (all, &worker.status) {
+            (None, WorkerStatus::First(status)) => Some((Status::clone(status), worker.stats)),
+            (Some((status, stats)), WorkerStatus::Further(addition)) => {
                 Some((addition.added_to(status), InfoStats::with(stats, worker.stats)))
             }
             _ => None,
@@ -119,10 +119,10 @@ impl Core {
         let catching_up = self.readiness.groups_behind();
         let own = env.facts.routing.map().shards.iter().filter(|it| env.facts.layout.has(it.shard.group()));
         let members = env.facts.metadata.members.keys();
-        let part = if env.facts.layout.is_first() {
-            Part::First(Box::new(Status { taking_over, catching_up, ..self.status(now) }))
+        let status = if env.facts.layout.is_first() {
+            WorkerStatus::First(Box::new(Status { taking_over, catching_up, ..self.status(now) }))
         } else {
-            Part::Further(Box::new(Addition {
+            WorkerStatus::Further(Box::new(Addition {
                 ready: self.readiness.are_replicas_ready(&env.replicas),
                 rebuilding: env.replicas.rebuilding.len(),
                 taking_over,
@@ -142,7 +142,7 @@ impl Core {
                 windows: members.map(|node| (*node, env.outputs.outbox.window_usage(*node))).collect(),
             }))
         };
-        CoreFigures { part, stats: self.info_stats(now) }
+        CoreFigures { status, stats: self.info_stats(now) }
     }
 
     /// This worker's part of the statistics.

@@ -122,13 +122,17 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
         .with_quiet(flags & FLAG_QUIET != 0);
     let key = Bytes::copy_from_slice(piece(&mut rest)?);
     let value = match kind {
-        KIND_SET => decode_run(&mut rest, Set::default(), decode_member, |set, member| set.0.push(member))?,
-        KIND_HASH => decode_run(&mut rest, Hash::default(), decode_lasting, Hash::push)?,
-        KIND_EXPIRING_HASH => decode_run(&mut rest, Hash::default(), decode_expiring, Hash::push)?,
-        KIND_ORDERED_HASH => decode_run(&mut rest, Hash::ordered(), decode_lasting, Hash::push)?,
-        KIND_ORDERED_EXPIRING_HASH => decode_run(&mut rest, Hash::ordered(), decode_expiring, Hash::push)?,
+        KIND_SET => {
+            decode_elements(&mut rest, Set::default(), decode_member, |set, member| set.0.push(member))?
+        }
+        KIND_HASH => decode_elements(&mut rest, Hash::default(), decode_lasting, Hash::push)?,
+        KIND_EXPIRING_HASH => decode_elements(&mut rest, Hash::default(), decode_expiring, Hash::push)?,
+        KIND_ORDERED_HASH => decode_elements(&mut rest, Hash::ordered(), decode_lasting, Hash::push)?,
+        KIND_ORDERED_EXPIRING_HASH => {
+            decode_elements(&mut rest, Hash::ordered(), decode_expiring, Hash::push)?
+        }
         KIND_LIST => decode_list(&mut rest)?,
-        KIND_SORTED_SET => decode_run(&mut rest, SortedSet::default(), decode_scored, SortedSet::push)?,
+        KIND_SORTED_SET => decode_elements(&mut rest, SortedSet::default(), decode_scored, SortedSet::push)?,
         KIND_STREAM => decode_stream(&mut rest, flags & FLAG_CONTINUES != 0)?,
         KIND_FLAT_STRING => decode_flat(&mut rest)?,
         KIND_CHUNKED_STRING => decode_chunked(&mut rest, flags)?,
@@ -207,7 +211,7 @@ fn decode_list(input: &mut &[u8]) -> Result<Value, ItemError> {
 }
 
 /// Decodes the elements of a record. There must be at least one, and named ones must be in order.
-fn decode_run<'a, C: Collection, E>(
+fn decode_elements<'a, C: Collection, E>(
     input: &mut &'a [u8],
     mut collection: C,
     decode: impl Fn(&mut &'a [u8]) -> Result<E, ItemError>,
@@ -228,7 +232,7 @@ fn decode_run<'a, C: Collection, E>(
 /// The elements of a continuation record are buffered until they are joined to their stream.
 fn decode_stream(input: &mut &[u8], continues: bool) -> Result<Value, ItemError> {
     if !continues {
-        return decode_run(input, Stream::default(), StreamElement::decode, Stream::push);
+        return decode_elements(input, Stream::default(), StreamElement::decode, Stream::push);
     }
     let count = number::<4>(input)?;
     let elements = (0..count).map(|_| StreamElement::decode(input)).collect::<Result<Vec<_>, _>>()?;

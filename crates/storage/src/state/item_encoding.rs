@@ -268,32 +268,34 @@ fn encode_view(
                 return None;
             };
             out.put_u32_le(u32::try_from(chunks.len()).expect("strings are bounded"));
-            encode_run(out, from, left_out, chunks.iter_from(from), |(index, bytes), out| {
+            encode_elements(out, from, left_out, chunks.iter_from(from), |(index, bytes), out| {
                 out.put_u32_le(index as u32);
                 put_piece(out, trimmed(bytes));
             })
         }
-        Value::Set(set) => encode_run(out, from, left_out, set.0.iter_from(from), |member, out| {
+        Value::Set(set) => encode_elements(out, from, left_out, set.0.iter_from(from), |member, out| {
             put_piece(out, member.name.as_slice())
         }),
         Value::Hash(hash) if hash.has_expiries() => {
-            encode_run(out, from, left_out, hash.fields().listed_from(from), |field, out| {
+            encode_elements(out, from, left_out, hash.fields().listed_from(from), |field, out| {
                 put_field(field, out);
                 out.put_u64_le(hash.expiry_ms(field.name.as_slice()).unwrap_or(0));
             })
         }
-        Value::Hash(hash) => encode_run(out, from, left_out, hash.fields().listed_from(from), put_field),
-        Value::List(list) => encode_run(out, from, left_out, list.range(from..usize::MAX), |element, out| {
-            put_piece(out, element.as_slice())
-        }),
+        Value::Hash(hash) => encode_elements(out, from, left_out, hash.fields().listed_from(from), put_field),
+        Value::List(list) => {
+            encode_elements(out, from, left_out, list.range(from..usize::MAX), |element, out| {
+                put_piece(out, element.as_slice())
+            })
+        }
         Value::SortedSet(sorted) => {
-            encode_run(out, from, left_out, sorted.scanned_from(from), |member, out| {
+            encode_elements(out, from, left_out, sorted.scanned_from(from), |member, out| {
                 out.put_f64_le(member.score.get());
                 put_piece(out, member.name.as_slice());
             })
         }
         Value::Stream(stream) => {
-            encode_run(out, from, left_out, stream.elements_from(from), |element: StreamElement, out| {
+            encode_elements(out, from, left_out, stream.elements_from(from), |element: StreamElement, out| {
                 element.encode(out)
             })
         }
@@ -304,7 +306,7 @@ fn encode_view(
     }
 }
 
-fn encode_run<E>(
+fn encode_elements<E>(
     out: &mut BytesMut,
     from: usize,
     left_out: Option<&OnceCell<LeftOut>>,

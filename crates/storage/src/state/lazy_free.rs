@@ -40,14 +40,14 @@ impl<T: Clone + Send + Sync + 'static> IncrementalFree for Nodes<T> {
     }
 }
 
-enum Part {
+enum Garbage {
     Items(Pages<Held>),
     Value(Value),
     Nodes(Box<dyn IncrementalFree>),
 }
 
 struct QueueEntry {
-    parts: Vec<Part>,
+    garbage: Vec<Garbage>,
     bytes: u64,
     step_bytes: u64,
 }
@@ -85,10 +85,10 @@ impl LazyFree {
         self.bytes
     }
 
-    fn push(&mut self, part: Part, bytes: u64, steps: usize) {
+    fn push(&mut self, garbage: Garbage, bytes: u64, steps: usize) {
         self.bytes += bytes;
         self.queue.push_back(QueueEntry {
-            parts: vec![part],
+            garbage: vec![garbage],
             bytes,
             step_bytes: bytes / steps.max(1) as u64,
         });
@@ -108,7 +108,7 @@ impl LazyFree {
     #[inline]
     pub fn take_shared_value(&mut self, value: &Value, own_bytes: u64) {
         if value.parts() >= SMALL_ELEMENTS {
-            self.push(Part::Value(value.clone()), value.allocated_bytes().min(own_bytes), value.parts());
+            self.push(Garbage::Value(value.clone()), value.allocated_bytes().min(own_bytes), value.parts());
         }
     }
 
@@ -118,13 +118,13 @@ impl LazyFree {
         if let Some(slot) = Arc::into_inner(slot).filter(|slot| !slot.is_empty()) {
             let bytes = slot.sizes().allocated;
             let items = slot.len();
-            self.push(Part::Items(slot.into_pages()), bytes, items);
+            self.push(Garbage::Items(slot.into_pages()), bytes, items);
         }
     }
 
     pub(super) fn take_expiries(&mut self, len: usize, expiries: Pages<()>) {
         if len > 0 {
-            self.push(Part::Nodes(Box::new(expiries)), 0, len);
+            self.push(Garbage::Nodes(Box::new(expiries)), 0, len);
         }
     }
 
@@ -154,14 +154,14 @@ impl LazyFree {
             let Some(entry) = self.queue.front_mut() else { break };
             let before = steps;
             entry.free(&mut steps);
-            let freed = if entry.parts.is_empty() {
+            let freed = if entry.garbage.is_empty() {
                 entry.bytes
             } else {
                 (entry.step_bytes * (before - steps) as u64).min(entry.bytes)
             };
             entry.bytes -= freed;
             self.bytes -= freed;
-            if entry.parts.is_empty() {
+            if entry.garbage.is_empty() {
                 self.queue.pop_front();
             }
         }
@@ -172,22 +172,24 @@ impl LazyFree {
 impl QueueEntry {
     fn free(&mut self, steps: &mut usize) {
         while *steps > 0 {
-            let Some(part) = self.parts.pop() else { return };
+            let Some(garbage) = self.garbage.pop() else { return };
             *steps -= 1;
-            match part {
-                Part::Items(mut pages) => {
+            match garbage {
+                Garbage::Items(mut pages) => {
                     let Some((items, held)) = pages.free_one() else { continue };
-                    self.parts.push(Part::Items(pages));
+                    self.garbage.push(Garbage::Items(pages));
                     *steps = steps.saturating_sub(items);
-                    self.parts.extend(held.into_iter().map(|held| Part::Value(held.into_value())));
+                    self.garbage.extend(held.into_iter().map(|held| Garbage::Value(held.into_value())));
                 }
-                Part::Value(value) if value.parts() < SMALL_ELEMENTS => {
+                Garbage::Value(value) if value.parts() < SMALL_ELEMENTS => {
                     *steps = steps.saturating_sub(value.parts())
                 }
-                Part::Value(value) => self.parts.extend(value.dismantle().into_iter().map(Part::Nodes)),
-                Part::Nodes(mut nodes) => {
+                Garbage::Value(value) => {
+                    self.garbage.extend(value.dismantle().into_iter().map(Garbage::Nodes))
+                }
+                Garbage::Nodes(mut nodes) => {
                     if !nodes.free(steps) {
-                        self.parts.push(Part::Nodes(nodes));
+                        self.garbage.push(Garbage::Nodes(nodes));
                     }
                 }
             }
