@@ -25,7 +25,7 @@ const LARGE: &[(&str, &str, usize, usize)] = &[
     ("node", "Core", 29, 14),
     ("resp", "Connection", 24, 15),
     ("resp", "RespFrontend", 25, 8),
-    ("shard", "ShardMachine", 22, 15),
+    ("shard", "ShardMachine", 21, 15),
     ("sim", "Cluster", 10, 11),
     ("sim", "World", 38, 33),
     ("storage", "ShardState", 14, 11),

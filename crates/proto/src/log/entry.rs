@@ -338,8 +338,8 @@ pub enum LogEntry {
         /// When the shard listed it. If it was listed again later, it stays.
         since: Timestamp,
     },
-    /// The outcome of a transaction of [`EntryAction::LegacyPrepare`]. If this shard has prepared it, its
-    /// part is applied or dropped.
+    /// The outcome of a transaction of [`EntryAction::LegacyPrepare`]. If this shard has prepared
+    /// it, its part is applied or dropped.
     LegacyDecided {
         /// The leader's clock when it proposed: not earlier than the commit.
         proposed: Timestamp,

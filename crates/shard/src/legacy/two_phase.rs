@@ -2,8 +2,8 @@
 //! Their logs and snapshots contain it. `batch` is its successor.
 //!
 //! A shard that has prepared its part applies nothing else until the entry with the outcome,
-//! because its leader proposes nothing else (`group::legacy::two_phase`). No locks are needed, and the part
-//! is applied to the state that it was prepared for.
+//! because its leader proposes nothing else (`group::legacy::two_phase`). No locks are needed,
+//! and the part is applied to the state that it was prepared for.
 //!
 //! The deciding shard keeps a commit record until all participants have the outcome. A participant
 //! queries it if the coordinator is unresponsive. If the transaction is not committed by then, the
