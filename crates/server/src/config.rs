@@ -16,6 +16,9 @@ use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::time::Duration;
 
+const DEFAULT_REPLICAS: u32 = 3;
+const DEFAULT_SHARDS: u32 = 32;
+
 /// One node's settings. They do not change while it runs.
 #[derive(Clone)]
 pub struct Config {
@@ -251,12 +254,12 @@ impl Config {
 
     /// Replicas of each shard if this node bootstraps a cluster.
     pub fn wanted_replicas(&self) -> u32 {
-        self.replicas.unwrap_or(3)
+        self.replicas.unwrap_or(DEFAULT_REPLICAS)
     }
 
     /// The number of shards if this node bootstraps a cluster.
     pub fn wanted_shards(&self) -> u32 {
-        self.shards.unwrap_or(32)
+        self.shards.unwrap_or(DEFAULT_SHARDS)
     }
 
     /// The number of workers.

@@ -3,10 +3,13 @@
 use sim::checkers::excuses::{Excuse, ExcuseCounts};
 use sim::runner::batch::Summary;
 
-/// A page of the manual as one line.
+/// A page of the manual as one line, without its comments.
 fn page(path: &str) -> String {
     let text = std::fs::read_to_string(format!("{}/../../docs/{path}", env!("CARGO_MANIFEST_DIR")));
-    text.expect("the page exists").split_whitespace().collect::<Vec<_>>().join(" ")
+    let text = text.expect("the page exists");
+    let visible: String =
+        text.split("<!--").map(|it| it.split_once("-->").map_or(it, |(_, rest)| rest)).collect();
+    visible.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[test]

@@ -10,6 +10,9 @@ use server::config::MemoryLimit;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// The nodes of `quartet dev`.
+const MAX_DEV_NODES: u64 = 10;
+
 #[derive(Debug, Args)]
 pub(crate) struct Rebuild {
     /// Data directory of the node
@@ -228,7 +231,7 @@ pub(crate) struct Start {
 #[derive(Debug, Args)]
 pub(crate) struct Dev {
     /// Number of nodes [default: 3, or that of the existing cluster]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=MAX_DEV_NODES))]
     pub(crate) nodes: Option<u64>,
     /// Divide the nodes among these regions, such as us,eu,ap, with round trips of 70 ms or more
     /// between them; leaders prefer the first

@@ -5,6 +5,8 @@
 
 mod commands;
 mod configuration;
+mod constants;
+mod limits;
 mod metrics;
 
 use std::path::Path;
