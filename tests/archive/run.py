@@ -3,6 +3,10 @@
     QUARTET_BIN=target/debug/quartet python3 -m tests.archive.run [CASE]...
 
 Some cases need root, libfaketime, systemd's tools, or MinIO in target/gate/minio.
+
+Mocks on loopback issue the credentials of roles. The cases `units` reproduce the restrictions of
+the systemd units with mounts and seccomp. crates/cli/src/backup/archive/tests has the archiver's
+simulated tests.
 """
 
 import argparse

@@ -1,6 +1,9 @@
 """Runs nodes in small containers, whose memory the kernel limits (docs/operations/sizing.md).
 
 Needs QUARTET_BIN, root, and a TMPDIR on a disk: files in memory would count toward the limits.
+
+Use a release build. The suite creates control groups of 200 MiB below its own. In CI, the
+end-to-end tests `memory::default_limit` check the same rules.
 """
 
 import os

@@ -2,6 +2,8 @@
 
 No write may be rejected, memory must stay bounded, and no retry may be applied again. The number
 of writes is fixed, so a slow machine takes longer; the achieved rate is printed.
+
+It needs a release build, but no root.
 """
 
 import argparse

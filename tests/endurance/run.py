@@ -2,6 +2,9 @@
 
 The majority must serve without errors after the failover, memory and traffic must stay within the
 bounds of checks.py, and no acknowledged write may be lost.
+
+These are two of the simulator's endurance cases at the full rates, to check sockets and resident
+memory. Raise --deadline on a busy machine.
 """
 
 import argparse

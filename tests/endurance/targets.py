@@ -1,6 +1,8 @@
 """Measures how weak writes and their bookkeeping behave in a partition, and compares that with their targets.
 
 Each row has three new nodes on loopback. The exit code is 1 if a target is missed.
+
+It needs a release build, but no root.
 """
 
 import argparse

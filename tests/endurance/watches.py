@@ -1,6 +1,8 @@
 """Measures what idle watches cost, and checks that watchers survive large commits and steady writes.
 
 Each case has three new nodes on loopback. The exit code is 1 if a target is missed.
+
+It needs a release build, but no root.
 """
 
 import argparse

@@ -3,6 +3,9 @@
     python3 -m tests.holders.run [PART_OF_A_NAME]
 
 Counters decide when a step is over. A case fails if the leaders keep refusing leases to a node.
+
+A fault counts only if its victim has served 60 % of the reads of the shards that it follows, and
+commits then wait for it. Run the suite with CPU time to spare.
 """
 
 import random

@@ -3,6 +3,9 @@
     python3 -m tests.large_values.run [PART_OF_A_NAME]
 
 The slow links need root, and the compiler cache needs `ccache` and `cc`.
+
+Use a release build. Beside the largest values on links of 100 Mbit/s, other clients may wait at
+most 250 ms.
 """
 
 import random

@@ -2,6 +2,8 @@
 
 The pages name fixed ports, so each runs in a network namespace of its own, which needs root. Its
 process namespace ends whatever it leaves running. Arguments select pages by a part of their path.
+
+List a new page in PAGES. transcript.py describes how a page shows commands and their output.
 """
 
 import os

@@ -4,6 +4,8 @@
 
 The options and their expected outcomes come from the generated tables of the configuration
 reference. No stored setting may leave a node open, or in another cluster than its options name.
+
+A new option needs a row in crates/cli/src/arguments/restart.rs, and a case in cases.py.
 """
 
 import re

@@ -1,6 +1,9 @@
 """Runs real processes with large or uneven data and several workers (docs/operations/sizing.md).
 
 Needs QUARTET_BIN. Every other module here but `rig` lists its functions in CASES.
+
+The largest case needs about 15 GB of memory and 35 GB in TMPDIR. SCALE_PERCENT=10 reduces it to a
+tenth.
 """
 
 import argparse

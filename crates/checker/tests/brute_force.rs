@@ -123,7 +123,7 @@ fn of_causal(seeds: std::ops::Range<u64>) -> Tally {
 
 /// Checks that most histories were checked, and that many were right and many wrong.
 #[track_caller]
-#[allow(clippy::print_stdout)] // the figures of docs/internals/testing.md
+#[allow(clippy::print_stdout)] // shows how many histories were right and wrong
 fn assert_mixed(tally: &Tally, asked: u64) {
     let checked = tally.good + tally.bad;
     println!("{tally:?} of {asked}");

@@ -20,14 +20,6 @@ fn the_manual_has_the_words_that_an_excuse_quotes() {
 }
 
 #[test]
-fn the_manual_lists_every_excuse() {
-    let page = page("internals/simulator.md");
-    for name in Excuse::ALL.iter().map(|excuse| excuse.name()) {
-        assert!(page.contains(&format!("| `{name}` |")), "{name} is not listed");
-    }
-}
-
-#[test]
 fn a_summary_counts_every_excuse_beside_its_cases() {
     ExcuseCounts::take();
     let mut summary = Summary::default();

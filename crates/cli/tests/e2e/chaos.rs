@@ -4,6 +4,8 @@
 //! Each test verifies that its fault is active: a link does not connect, a process does not
 //! respond, a clock shows another time. It also shows that operations succeed before and after the
 //! fault, and during it where a majority is connected.
+//!
+//! The hosts are network namespaces, which need root and `ip`.
 
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run};

@@ -2,7 +2,7 @@
 //!
 //! An excuse either quotes the manual, or is a limit of what the simulator can know. A check asks
 //! [`Excuse::applies`], which counts the case. Batches print the counts, so an excuse that empties
-//! its check is visible. `docs/internals/simulator.md` lists them.
+//! its check is visible.
 //!
 //! The counts belong to the thread, as in `instruments::marks`, because a run has one thread.
 //!
@@ -26,7 +26,7 @@ macro_rules! excuses {
             /// All excuses.
             pub const ALL: &[Excuse] = &[$(Excuse::$variant),*];
 
-            /// Its name in summaries and in the manual.
+            /// Its name in summaries.
             pub fn name(self) -> &'static str {
                 match self {
                     $(Excuse::$variant => $name,)*
@@ -101,8 +101,8 @@ excuses! {
     /// A weak write lost to an earlier strong write of another node, because a fault delayed it.
     LateWrite "late-write" = CONSISTENCY =>
         "A weak write that takes over a second to reach the log can be shown and then lose",
-    /// A strong request passed a weak write that a fault had delayed for half its deadline, or
-    /// another request of its node had waited that long.
+    /// A strong request passed a forwarded weak write that a fault had delayed for half its
+    /// deadline, or another request of its node had waited that long.
     WaitEnded "wait-ended" = CONSISTENCY =>
         "After half of its time, the request passes those writes",
     /// A session without causal requests, or a reader of its writes, missed a weak cause.
@@ -114,7 +114,7 @@ excuses! {
     /// During a fault, a request did not follow a weak write that its node had forwarded.
     LastOriginLost "last-origin-lost" = CONSISTENCY =>
         "It keeps their order only while the node that accepted its last write is reachable",
-    /// A weak write took its condition or its expiry from an outdated value.
+    /// A weak write took its reply, its error, its condition or its expiry from an outdated value.
     ReplicaState "replica-state" = CONSISTENCY =>
         "use the replica's state, which can lag",
     /// A model of the log was not used, because no replica had reported one of the entries.
