@@ -27,7 +27,7 @@ const LARGE: &[(&str, &str, usize, usize)] = &[
     ("resp", "RespFrontend", 25, 8),
     ("shard", "ShardMachine", 21, 15),
     ("sim", "Cluster", 10, 11),
-    ("sim", "World", 38, 33),
+    ("sim", "World", 38, 32),
     ("storage", "ShardState", 14, 11),
     ("weak", "Tentative", 21, 20),
 ];

@@ -8,12 +8,14 @@
 //! * `tasks`: runs `async` functions in virtual time.
 //! * `client`: the library that such a function uses. Its `style` adds pools, pipelines, retries,
 //!   levels and large values to any program.
+//! * `raw`: the access of a function that manages its own connections, or inspects the world.
 //!
 //! Not here: what clients send and expect (`actors`, `workload`, `stories`).
 
 pub mod call;
 pub mod client;
 mod outcomes;
+pub(crate) mod raw;
 pub mod replies;
 pub mod sockets;
 pub mod style;

@@ -6,6 +6,7 @@
 use super::call::Call;
 use super::outcomes::{Outcomes, ReplySource};
 use super::replies::error_kind;
+use super::tasks::TaskId;
 use crate::runner::verdict::Failure;
 use crate::world::frontend::Written;
 use crate::world::{Event, World};
@@ -25,16 +26,12 @@ pub struct SocketId(pub(crate) u64);
 /// The client that gets the responses of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Owner {
-    /// The task with this number.
-    Task(usize),
+    /// This task.
+    Task(TaskId),
     /// The client of the main workload with this number.
     Workload(usize),
-    /// The client of `workload::transacting` with this number.
-    Transactor(usize),
     /// The watcher with this number.
     Watcher(usize),
-    /// The client of `workload::offline` at this node.
-    Offline(usize),
     /// The session of `workload::pinned` at this node.
     Pinned(usize),
     /// The code that runs the world, such as a story or a drill. It calls
@@ -81,7 +78,7 @@ pub(crate) struct Sockets {
     count: u64,
     /// The responses that the controller has not taken, oldest first.
     unread: VecDeque<Response>,
-    /// The owners, numbered in the order of their first connections.
+    /// The clients, numbered in the order of their first connections.
     hosts: BTreeMap<Owner, Host>,
 }
 
@@ -160,6 +157,11 @@ impl Sockets {
         self.open.contains_key(&socket)
     }
 
+    /// The open connections of an owner.
+    pub(super) fn of(&self, owner: Owner) -> Vec<SocketId> {
+        self.open.iter().filter(|(_, socket)| socket.owner == owner).map(|(id, _)| *id).collect()
+    }
+
     /// Takes the controller's oldest response on one of these connections.
     pub(crate) fn take_response(&mut self, is_wanted: impl Fn(SocketId) -> bool) -> Option<Response> {
         let at = self.unread.iter().position(|response| is_wanted(response.socket))?;
@@ -196,7 +198,8 @@ impl World {
         let now = self.machines[node].clocks.now(self.now());
         self.machines[node].cores()?.open(id, port, now.mono);
         let next_host = Host::Client(self.sockets.hosts.len());
-        let host = *self.sockets.hosts.entry(owner).or_insert(next_host);
+        let client = if let Owner::Task(task) = owner { Owner::Task(task.first_of_client()) } else { owner };
+        let host = *self.sockets.hosts.entry(client).or_insert(next_host);
         let (defaults, waiting, input, outcomes, pushes) = Default::default();
         self.sockets
             .open
@@ -292,9 +295,7 @@ impl World {
             match owner {
                 Owner::Task(task) => self.task_is_disconnected(task, id),
                 Owner::Workload(client) => self.workload_is_disconnected(client),
-                Owner::Transactor(client) => self.disconnect_transactor(client),
                 Owner::Watcher(client) => self.watcher_is_disconnected(client),
-                Owner::Offline(_) => self.end_offline_pipeline(id),
                 Owner::Pinned(node) => self.pinned_session_is_disconnected(node),
                 Owner::Controller => {}
             }
@@ -310,9 +311,7 @@ impl World {
         match owner {
             Owner::Task(task) => self.task_receives(task, response),
             Owner::Workload(client) => self.workload_receives(client, node, response)?,
-            Owner::Transactor(client) => self.transactor_receives(client, outcome)?,
             Owner::Watcher(client) => self.watcher_receives(client, &response)?,
-            Owner::Offline(_) => self.offline_client_receives(&response)?,
             Owner::Pinned(node) => self.pinned_session_receives(node, &response)?,
             Owner::Controller => self.sockets.unread.push_back(response),
         }

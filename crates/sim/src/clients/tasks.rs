@@ -1,13 +1,14 @@
 //! Runs `async` functions in virtual time, so that a simulated client reads like an application.
 //!
 //! A task that must wait leaves its reason with its `Handle`, and the world resumes it with the
-//! result. A task has no other access to the world, so it knows only what a real client could,
-//! and when the faults occurred.
+//! result. A task with a `Client` has no other access to the world, so it knows only what a real
+//! client could, and when the faults occurred. One with a `RawClient` can inspect the world.
 //!
 //! Invariant: a task waits for one thing at a time.
 
 use super::call::Call;
 use super::client::{Client, Metadata};
+use super::raw::RawClient;
 use super::sockets::{Owner, Response, SocketId};
 use super::style::Style;
 use crate::checkers::availability::FailedCall;
@@ -18,6 +19,7 @@ use crate::world::{Event, World};
 use proto::request::outcome::Outcome;
 use proto::values::reply::Reply;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -29,6 +31,41 @@ const REPLY_TIMEOUT_NS: u64 = 30 * SECOND;
 /// How long the tasks may take for their final checks.
 const VERIFY_TIMEOUT_NS: u64 = 300 * SECOND;
 
+/// Identifies a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TaskId {
+    /// The task of the [`Client`] with this number. All others have a [`RawClient`].
+    Client(usize),
+    /// The task that picks the scenarios of `workload::transacting`.
+    Conductor,
+    /// The client of `workload::transacting` with this number.
+    Transactor(usize),
+    /// One of the tasks of the client of `workload::offline` at this node.
+    Offline { node: usize, number: u64 },
+}
+
+impl TaskId {
+    /// The first task of the same client.
+    pub(super) fn first_of_client(self) -> TaskId {
+        match self {
+            TaskId::Offline { node, .. } => TaskId::Offline { node, number: 0 },
+            task => task,
+        }
+    }
+}
+
+/// Something that happens to a task with a [`RawClient`].
+#[derive(Default)]
+pub(crate) enum Signal {
+    /// The schedule or another task wakes it.
+    #[default]
+    Woken,
+    /// One of its calls has its result.
+    Response(Box<Response>),
+    /// Its connection has ended, and it has not closed that itself.
+    Disconnected,
+}
+
 /// What a task asks of the world.
 pub(super) enum Action {
     Sleep(u64),
@@ -39,6 +76,10 @@ pub(super) enum Action {
     Exchange(SocketId, Vec<Call>),
     /// Waits until the faults have ended and the cluster has converged.
     Settle,
+    /// Waits for the next [`Signal`].
+    Listen,
+    /// Calls this function with the world.
+    Visit(Box<dyn FnOnce(&mut World)>),
 }
 
 /// The result of an [`Action`].
@@ -51,6 +92,7 @@ pub(super) struct Completion {
     /// The replies that arrived before the connection ended.
     pub(super) replies: Vec<Reply>,
     pub(super) pushes: Vec<Reply>,
+    pub(super) signal: Signal,
 }
 
 /// The state that a task shares with the world.
@@ -80,7 +122,7 @@ enum State {
     Sleeping,
     Exchanging { socket: SocketId, calls: usize, replies: Vec<Reply>, timeout_at: Instant },
     Settling,
-    Ended,
+    Listening,
 }
 
 struct Task {
@@ -107,7 +149,10 @@ pub struct Usage {
 /// All tasks of a world.
 #[derive(Default)]
 pub(crate) struct Tasks {
-    all: Vec<Task>,
+    /// Those that have not ended.
+    all: BTreeMap<TaskId, Task>,
+    /// How many have had a [`Client`].
+    clients: usize,
     usage: Usage,
 }
 
@@ -118,19 +163,40 @@ impl Tasks {
 
     /// Asks the present tasks to begin no more work.
     pub(crate) fn stop(&mut self) {
-        for task in &self.all {
+        for task in self.all.values() {
             task.handle.must_stop.set(true);
         }
     }
 
-    /// Whether every task has ended, or waits to make its final checks.
+    /// Ends the tasks that have a [`RawClient`], wherever they wait. Their connections stay open.
+    pub(crate) fn cancel_raw(&mut self) {
+        self.all.retain(|task, _| matches!(task, TaskId::Client(_)));
+    }
+
+    /// Whether every task with a [`Client`] has ended, or waits to make its final checks.
     pub(crate) fn are_idle(&self) -> Result<(), Failure> {
-        match self.all.iter().position(|task| !matches!(task.state, State::Settling | State::Ended)) {
-            Some(task) => {
-                Err(Failure::liveness("clients receive their replies", format!("task {task} still runs")))
+        for (id, task) in &self.all {
+            let TaskId::Client(number) = id else { break };
+            if !matches!(task.state, State::Settling) {
+                let explanation = format!("task {number} still runs");
+                return Err(Failure::liveness("clients receive their replies", explanation));
             }
-            None => Ok(()),
         }
+        Ok(())
+    }
+
+    fn add(&mut self, id: TaskId, handle: Rc<Handle>, future: impl Future<Output = ()> + 'static) {
+        let task = Task { future: Box::pin(future), handle, state: State::Sleeping, has_timer: false };
+        assert!(self.all.insert(id, task).is_none(), "{id:?} exists already");
+    }
+
+    fn get(&mut self, task: TaskId) -> &mut Task {
+        self.all.get_mut(&task).expect("the task has not ended")
+    }
+
+    /// `None` if the task has ended.
+    fn state(&self, task: TaskId) -> Option<&State> {
+        self.all.get(&task).map(|task| &task.state)
     }
 }
 
@@ -140,29 +206,30 @@ impl World {
     where
         F: Future<Output = ()> + 'static,
     {
-        let task = self.tasks.all.len();
+        let number = self.tasks.clients;
+        self.tasks.clients += 1;
+        let task = TaskId::Client(number);
         let handle = Rc::new(Handle { timeline: self.timeline.clone(), ..Handle::default() });
-        let client = Client::new(
-            task,
-            node,
-            self.nodes(),
-            style,
-            self.random.fork("task", task as u64),
-            handle.clone(),
-        );
-        self.tasks.all.push(Task {
-            future: Box::pin(program(client)),
-            handle,
-            state: State::Sleeping,
-            has_timer: false,
-        });
+        let random = self.random.fork("task", number as u64);
+        let client = Client::new(number, node, self.nodes(), style, random, handle.clone());
+        self.tasks.add(task, handle, program(client));
         self.schedule.after(0, Event::TaskWakes { task });
+    }
+
+    /// Starts a program with a [`RawClient`], and runs it until it must wait.
+    pub(crate) fn spawn_raw<F>(&mut self, task: TaskId, program: impl FnOnce(RawClient) -> F)
+    where
+        F: Future<Output = ()> + 'static,
+    {
+        let handle = Rc::new(Handle::default());
+        self.tasks.add(task, handle.clone(), program(RawClient::new(task, handle)));
+        self.task_wakes(task);
     }
 
     /// Lets the tasks make their final checks, in a cluster that has converged.
     pub fn verify_tasks(&mut self) {
-        for task in 0..self.tasks.all.len() {
-            if matches!(self.tasks.all[task].state, State::Settling) && self.failure.is_none() {
+        for task in (0..self.tasks.clients).map(TaskId::Client) {
+            if matches!(self.tasks.state(task), Some(State::Settling)) && self.failure.is_none() {
                 self.task_wakes(task);
             }
         }
@@ -177,22 +244,32 @@ impl World {
         }
     }
 
-    pub(crate) fn task_wakes(&mut self, task: usize) {
-        self.resume(task, Completion::default());
+    pub(crate) fn task_wakes(&mut self, task: TaskId) {
+        self.signal(task, Signal::Woken);
     }
 
-    pub(super) fn task_receives(&mut self, task: usize, response: Response) {
+    /// Resumes a task, unless it has ended.
+    fn signal(&mut self, task: TaskId, signal: Signal) {
+        if self.tasks.state(task).is_some() {
+            self.resume(task, Completion { signal, ..Completion::default() });
+        }
+    }
+
+    pub(super) fn task_receives(&mut self, task: TaskId, response: Response) {
+        if !matches!(task, TaskId::Client(_)) {
+            return self.signal(task, Signal::Response(Box::new(response)));
+        }
+        self.tasks.usage.successes += u64::from(!response.reply.is_error());
         if let Outcome::Done { certificate, .. } = &response.outcome {
             let origin = response.achieved.dot.map(|dot| dot.origin);
             let metadata =
                 Metadata { version: certificate.version.0, token: response.achieved.token, origin };
-            self.tasks.all[task].handle.metadata.set(metadata);
+            self.tasks.get(task).handle.metadata.set(metadata);
         }
-        let State::Exchanging { socket, calls, replies, timeout_at } = &mut self.tasks.all[task].state else {
+        let State::Exchanging { socket, calls, replies, timeout_at } = &mut self.tasks.get(task).state else {
             unreachable!("a task waits for all its replies, or closes the connection");
         };
         assert_eq!(*socket, response.socket);
-        self.tasks.usage.successes += u64::from(!response.reply.is_error());
         *timeout_at = self.schedule.now().after(REPLY_TIMEOUT_NS);
         replies.push(response.reply);
         if replies.len() == *calls {
@@ -200,63 +277,83 @@ impl World {
         }
     }
 
-    pub(super) fn task_is_disconnected(&mut self, task: usize, closed: SocketId) {
-        if matches!(self.tasks.all[task].state, State::Exchanging { socket, .. } if socket == closed) {
-            self.end_exchange(task);
+    pub(super) fn task_is_disconnected(&mut self, task: TaskId, closed: SocketId) {
+        match self.tasks.state(task) {
+            Some(State::Exchanging { socket, .. }) if *socket == closed => self.end_exchange(task),
+            Some(State::Listening) => self.signal(task, Signal::Disconnected),
+            _ => {}
+        }
+    }
+
+    /// Closes the connections of a task, which takes that for their loss.
+    pub(crate) fn disconnect_task(&mut self, task: TaskId) {
+        for socket in self.sockets.of(Owner::Task(task)) {
+            self.close(socket);
+            self.task_is_disconnected(task, socket);
         }
     }
 
     /// Closes a task's connection if it has been silent for too long.
-    pub(crate) fn check_task_timeout(&mut self, task: usize) {
-        match self.tasks.all[task].state {
-            State::Exchanging { timeout_at, .. } if timeout_at > self.now() => {
+    pub(crate) fn check_task_timeout(&mut self, task: TaskId) {
+        let Some(Task { state, has_timer, .. }) = self.tasks.all.get_mut(&task) else { return };
+        match *state {
+            State::Exchanging { timeout_at, .. } if timeout_at > self.schedule.now() => {
                 self.schedule.at(timeout_at, Event::TaskTimesOut { task });
             }
             State::Exchanging { socket, .. } => {
-                self.tasks.all[task].has_timer = false;
+                *has_timer = false;
                 self.close(socket);
                 self.end_exchange(task);
             }
-            _ => self.tasks.all[task].has_timer = false,
+            _ => *has_timer = false,
         }
     }
 
-    fn end_exchange(&mut self, task: usize) {
-        let state = std::mem::replace(&mut self.tasks.all[task].state, State::Sleeping);
+    fn end_exchange(&mut self, task: TaskId) {
+        let state = std::mem::replace(&mut self.tasks.get(task).state, State::Sleeping);
         let State::Exchanging { socket, replies, .. } = state else { unreachable!("the caller has checked") };
         let pushes = self.sockets.take_pushes(socket);
         let socket = self.sockets.is_open(socket).then_some(socket);
-        self.resume(task, Completion { socket, was_sent: true, replies, pushes });
+        self.resume(task, Completion { socket, was_sent: true, replies, pushes, ..Completion::default() });
     }
 
-    /// Runs a task until it must wait.
-    fn resume(&mut self, task: usize, mut completion: Completion) {
-        self.tasks.all[task].state = loop {
-            completion = match self.poll_task(task, completion) {
-                None => break State::Ended,
-                Some(Action::Settle) => break State::Settling,
-                Some(Action::Sleep(span_ns)) => {
+    /// Runs a task until it must wait, or ends.
+    fn resume(&mut self, task: TaskId, mut completion: Completion) {
+        while let Some(action) = self.poll_task(task, completion) {
+            completion = Completion::default();
+            let state = match action {
+                Action::Settle => State::Settling,
+                Action::Listen => State::Listening,
+                Action::Sleep(span_ns) => {
                     self.schedule.after(span_ns, Event::TaskWakes { task });
-                    break State::Sleeping;
+                    State::Sleeping
                 }
-                Some(Action::Exchange(socket, calls)) if self.sockets.is_open(socket) => {
-                    break self.begin_exchange(task, socket, &calls);
+                Action::Exchange(socket, calls) if self.sockets.is_open(socket) => {
+                    self.begin_exchange(task, socket, &calls)
                 }
-                Some(Action::Exchange(..)) => Completion::default(),
-                Some(Action::Connect(node)) => {
-                    Completion { socket: self.connect(node, Owner::Task(task)), ..Completion::default() }
+                Action::Exchange(..) => continue,
+                Action::Connect(node) => {
+                    completion.socket = self.connect(node, Owner::Task(task));
+                    continue;
                 }
-                Some(Action::Close(socket)) => {
+                Action::Close(socket) => {
                     self.close(socket);
-                    Completion::default()
+                    continue;
+                }
+                Action::Visit(function) => {
+                    function(self);
+                    continue;
                 }
             };
-        };
+            self.tasks.get(task).state = state;
+            return;
+        }
+        self.tasks.all.remove(&task);
     }
 
     /// Returns the task's next action, unless it has ended.
-    fn poll_task(&mut self, task: usize, completion: Completion) -> Option<Action> {
-        let Task { future, handle, .. } = &mut self.tasks.all[task];
+    fn poll_task(&mut self, task: TaskId, completion: Completion) -> Option<Action> {
+        let Task { future, handle, .. } = self.tasks.get(task);
         handle.now.set(self.schedule.now());
         handle.completion.set(Some(completion));
         let has_ended = future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
@@ -273,7 +370,7 @@ impl World {
         action
     }
 
-    fn begin_exchange(&mut self, task: usize, socket: SocketId, calls: &[Call]) -> State {
+    fn begin_exchange(&mut self, task: TaskId, socket: SocketId, calls: &[Call]) -> State {
         assert!(!calls.is_empty(), "no reply would resume the task");
         let usage = &mut self.tasks.usage;
         usage.round_trips += 1;
@@ -285,7 +382,7 @@ impl World {
             self.send_call(socket, call);
         }
         let timeout_at = self.now().after(REPLY_TIMEOUT_NS);
-        if !std::mem::replace(&mut self.tasks.all[task].has_timer, true) {
+        if !std::mem::replace(&mut self.tasks.get(task).has_timer, true) {
             self.schedule.at(timeout_at, Event::TaskTimesOut { task });
         }
         State::Exchanging { socket, calls: calls.len(), replies: Vec::new(), timeout_at }

@@ -298,6 +298,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         }
     }
     if world.failure.is_none() {
+        world.tasks.cancel_raw();
         world.transacting = None;
         world.offline = None;
         world.pinned = None;

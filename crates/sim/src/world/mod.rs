@@ -40,7 +40,7 @@ pub mod wires;
 
 use crate::checkers::Checkers;
 use crate::clients::sockets::{SocketId, Sockets};
-use crate::clients::tasks::Tasks;
+use crate::clients::tasks::{TaskId, Tasks};
 use crate::coverage::Coverage;
 use crate::disasters::Backups;
 use crate::faults::membership::Operator;
@@ -111,10 +111,10 @@ pub(crate) enum Event {
     BusyNoticeArrives { to: usize, from: usize },
     /// Bytes reach clients.
     ClientsReceive { written: Vec<Written>, stamp: Stamp },
-    /// A task begins, or has slept long enough.
-    TaskWakes { task: usize },
+    /// A task begins, has slept long enough, or has its turn.
+    TaskWakes { task: TaskId },
     /// A task may have waited too long for a reply.
-    TaskTimesOut { task: usize },
+    TaskTimesOut { task: TaskId },
     /// The timeline and the checker of availability note which nodes are absent.
     PresencePolled,
     /// A client may send a request.
@@ -125,16 +125,10 @@ pub(crate) enum Event {
     GivesUp { client: usize, connection: SocketId, request: RequestId },
     /// The writers of `write_gaps` may send.
     WritersAsk,
-    /// The clients of `transacting` begin their next scenario.
-    TransactingAsk,
     /// A watcher sends its next command.
     WatcherSends { client: usize },
-    /// A client of `transacting` may send.
-    TransactorSends { client: usize },
     /// The session of `pinned` at this node may send.
     PinnedActs { node: usize },
-    /// The client of `offline` at this node may send.
-    OfflineActs { node: usize },
     /// An administrator may change the users.
     AdministratorActs { number: usize },
     /// A node is restarted with the newest protocol.
@@ -197,9 +191,9 @@ pub struct World {
     pub(crate) workload: Workload,
     /// Requests that are sent as transactions.
     pub(crate) atomic: AtomicWrapper,
-    pub(crate) transacting: Option<Transacting>,
+    pub(crate) transacting: Option<Rc<Transacting>>,
     pub(crate) watchers: Option<Watchers>,
-    pub(crate) offline: Option<OfflineClients>,
+    pub(crate) offline: Option<Rc<OfflineClients>>,
     pub(crate) pinned: Option<PinnedSessions>,
     pub(crate) administrators: Administrators,
     pub(crate) plan: Option<Plan>,
@@ -408,11 +402,8 @@ impl World {
                 self.client_gives_up(client, connection, request)
             }
             Event::WritersAsk => self.writers_ask(),
-            Event::TransactingAsk => self.transacting_ask(),
             Event::WatcherSends { client } => self.watcher_sends(client),
-            Event::TransactorSends { client } => self.transactor_sends(client),
             Event::PinnedActs { node } => self.pinned_session_acts(node),
-            Event::OfflineActs { node } => self.offline_client_acts(node),
             Event::AdministratorActs { number } => self.administrator_acts(number),
             Event::Upgrades { node } => self.upgrade(node),
             Event::BacksUp => self.backs_up(),

@@ -1,12 +1,21 @@
 //! Draws the commands for one key, as lines. Several lines are a transaction.
 
-use super::OfflineParams;
 use super::elements::{Element, text_of};
+use crate::clients::call::Call;
 use crate::world::random::Random;
 use proto::log::entry::ClientRequestId;
 use proto::request::level::Level;
 use proto::values::slots::slot_of;
 use std::collections::BTreeMap;
+
+/// The name of the client that reuses request IDs, and how many numbers it takes for one.
+const CARELESS: &str = "careless";
+const NUMBERS_PER_REUSED_ID: u64 = 16;
+
+/// Whether another write may have the request ID of this call.
+pub(super) fn has_careless_id(call: &Call) -> bool {
+    call.id.as_ref().is_some_and(|id| *id.client == *CARELESS.as_bytes())
+}
 
 /// The type of a key's value. It never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +34,7 @@ impl ValueType {
 
 /// The source of all commands, levels and request IDs.
 pub(super) struct Source {
-    pub(super) params: OfflineParams,
+    ttl_ms: u64,
     pub(super) random: Random,
     last_number: u64,
     last_element: Element,
@@ -33,8 +42,8 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn new(params: OfflineParams, random: Random) -> Source {
-        Source { params, random, last_number: 0, last_element: 0, sent: BTreeMap::new() }
+    pub(super) fn new(ttl_ms: u64, random: Random) -> Source {
+        Source { ttl_ms, random, last_number: 0, last_element: 0, sent: BTreeMap::new() }
     }
 
     /// A new number for a key or a request ID.
@@ -47,6 +56,11 @@ impl Source {
         ClientRequestId::new(client, self.next_number())
     }
 
+    /// An ID that other writes get too.
+    pub(super) fn careless_id(&mut self) -> ClientRequestId {
+        ClientRequestId::new(CARELESS, 1 + self.next_number() / NUMBERS_PER_REUSED_ID)
+    }
+
     pub(super) fn weak_level(&mut self) -> Level {
         if self.random.chance(1, 5) { Level::Causal } else { Level::Eventual }
     }
@@ -57,7 +71,7 @@ impl Source {
 
     pub(super) fn commands<'a>(&'a mut self, key: &'a str, wall_ms: Option<u64>) -> Commands<'a> {
         Commands {
-            ttl_ms: self.params.ttl_ms(),
+            ttl_ms: self.ttl_ms,
             value_type: ValueType::ALL[usize::from(slot_of(key.as_bytes()).0) % ValueType::ALL.len()],
             random: &mut self.random,
             key,

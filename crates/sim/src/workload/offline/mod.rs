@@ -2,32 +2,31 @@
 //! or not that node is cut off. Partitions often outlast these expiries.
 //!
 //! In each *turn*, a client uses one of its `private` keys and one of the `shared` keys. `commands`
-//! draws the command lines, `elements` names what they add, and `transport` sends them.
+//! draws the command lines, `elements` names what they add, and `client` sends them.
 //!
 //! The clients begin once every shard has a quota, because the rules before it promise less. Not
 //! here: the checks of the log (`checkers::lifetimes`).
 
+mod client;
 mod commands;
 pub(crate) mod elements;
 mod private;
 mod shared;
-mod transport;
 
-use crate::checkers::excuses::Excuse;
-use crate::clients::sockets::SocketId;
+use crate::clients::tasks::TaskId;
 use crate::runner::verdict::Failure;
+use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::MILLISECOND;
-use crate::world::{Event, World};
+use client::{OfflineClient, Requests};
 use commands::Source;
-use private::{PrivateKeys, PrivateRequest};
+use private::PrivateKeys;
 use proto::ids::GroupId;
-use proto::log::tentative::Dot;
 use proto::values::slots::slot_of;
-use shared::{SharedKeys, SharedRequest};
-use std::collections::BTreeMap;
+use shared::SharedKeys;
+use std::cell::{Cell, RefCell};
 use std::fmt;
-use transport::{Ended, Pending};
+use std::rc::Rc;
 
 pub(crate) use shared::SharedKind;
 
@@ -78,46 +77,34 @@ impl fmt::Display for OfflineParams {
     }
 }
 
-/// What a request's outcome is needed for.
-enum Purpose {
-    Private(Box<PrivateRequest>),
-    Shared(SharedRequest),
-}
-
-/// All these clients.
+/// What all these clients share.
 pub(crate) struct OfflineClients {
-    source: Source,
-    private: PrivateKeys,
-    shared: SharedKeys,
-    pending: BTreeMap<SocketId, Pending>,
+    params: OfflineParams,
+    source: RefCell<Source>,
+    private: RefCell<PrivateKeys>,
+    shared: RefCell<SharedKeys>,
+    requests: RefCell<Requests>,
     /// The highest reading so far of any wall clock, or of the time that has replaced a slow one.
-    latest_ms: u64,
-    acknowledged: Vec<Dot>,
+    latest_ms: Cell<u64>,
 }
 
-impl OfflineClients {
-    /// Handles the end of a pipeline. The outcome of a request without a reply is unknown.
-    fn ended(&mut self, Pending { node, requests, earliest_ms, .. }: Pending, world: &World) {
-        for (purpose, ended) in requests {
-            let ended = ended.unwrap_or(Ended::Unknown);
-            if let Ended::Served(served) = &ended {
-                self.acknowledged.extend(served.dot);
-            }
-            match purpose {
-                Purpose::Private(request) => {
-                    // The reference runs in the cluster's time, and the command was converted.
-                    let core = world.machines[node].core();
-                    let has_lead = core.is_some_and(|core| core.first().clock_lead().ends_at_ms().is_some());
-                    let ended = if Excuse::UnknownTime.applies(has_lead) { Ended::Unknown } else { ended };
-                    self.private.ended(*request, ended, [earliest_ms, self.latest_ms])
-                }
-                Purpose::Shared(request) => self.shared.ended(request, ended, world, node),
-            }
+/// The first task of a client. After healing, its turns only send the expiries that it owes.
+async fn take_turns(client: OfflineClient) {
+    let turn_ns = client.all.params.turn_ns;
+    client.raw.sleep(MILLISECOND).await;
+    loop {
+        let has_faults = client.raw.has_faults().await;
+        let has_quotas = client.raw.with_world(|world| world.has_all_quotas()).await;
+        if has_faults && has_quotas && client.raw.is_serving(client.node).await {
+            client.spawn(shared::use_key).await;
+            private::use_next_key(&client).await;
         }
-    }
-
-    fn is_busy(&self, node: usize) -> bool {
-        self.shared.owes_expiry(node) || self.pending.values().any(|pending| pending.node == node)
+        client.end_turn().await;
+        if !has_faults && !client.all.requests.borrow().is_busy(client.node) {
+            return;
+        }
+        let pause_ns = client.source().random.between(turn_ns / 2, turn_ns / 2 * 3);
+        client.raw.sleep(pause_ns).await;
     }
 }
 
@@ -125,17 +112,19 @@ impl World {
     /// Starts these clients, if the world has them.
     pub(crate) fn begin_offline_clients(&mut self) {
         let Some(params) = self.params.offline else { return };
-        for node in 0..self.nodes() {
-            self.schedule.after(MILLISECOND, Event::OfflineActs { node });
-        }
-        self.offline = Some(OfflineClients {
-            source: Source::new(params, self.random.fork("offline", 0)),
-            private: PrivateKeys::new(self.nodes(), params.private_keys),
-            shared: SharedKeys::default(),
-            pending: BTreeMap::new(),
-            latest_ms: 0,
-            acknowledged: Vec::new(),
+        let all = Rc::new(OfflineClients {
+            params,
+            source: RefCell::new(Source::new(params.ttl_ms(), self.random.fork("offline", 0))),
+            private: RefCell::new(PrivateKeys::new(self.nodes())),
+            shared: RefCell::default(),
+            requests: RefCell::default(),
+            latest_ms: Cell::new(0),
         });
+        for node in 0..self.nodes() {
+            let program = |raw| take_turns(OfflineClient { raw, all: all.clone(), node });
+            self.spawn_raw(TaskId::Offline { node, number: 0 }, program);
+        }
+        self.offline = Some(all);
     }
 
     /// The group of a key. The slots of a shard never change.
@@ -146,62 +135,40 @@ impl World {
         })
     }
 
-    /// Gives a node's client a turn. After healing it only sends the expiries that it owes.
-    pub(crate) fn offline_client_acts(&mut self, node: usize) {
-        let Some(mut all) = self.offline.take() else { return };
-        let serves = self.serving_process(node).is_some();
-        let params = all.source.params;
-        let mut shared = all.shared.try_expiries(node, serves, params.ttl_ms());
-        if serves && self.plan.is_some() && self.has_all_quotas() {
-            shared.extend(all.shared.draw(&mut all.source, self, node));
-            if let Some(pipeline) = all.private.draw(&mut all.source, self, node) {
-                self.send_offline(&mut all, node, pipeline);
-            }
-        }
-        for (call, request) in shared {
-            self.send_offline(&mut all, node, vec![(call, Purpose::Shared(request))]);
-        }
-        if self.plan.is_some() || all.is_busy(node) {
-            let pause_ns = all.source.random.between(params.turn_ns / 2, params.turn_ns / 2 * 3);
-            self.schedule.after(pause_ns, Event::OfflineActs { node });
-        }
-        self.offline = Some(all);
-    }
-
     /// Records a step of a node, which has read these times from its wall clock.
     pub(crate) fn offline_clients_see_step(&mut self, node: usize, readings_ms: [u64; 2]) {
-        let (Some(all), Some(core)) = (&mut self.offline, self.machines[node].core()) else { return };
+        let (Some(all), Some(core)) = (&self.offline, self.machines[node].core()) else { return };
         // Without a majority of clocks, a node whose own has jumped back continues by its monotonic
         // clock. That time can be ahead of all wall clocks.
         let times_ms = core.cores().map(|core| core.latest_time().wall_ms);
         let replaced_ms = times_ms.filter(|ms| *ms > readings_ms[1] + IGNORED_LEAD_MS);
-        all.latest_ms = readings_ms.into_iter().chain(replaced_ms).fold(all.latest_ms, u64::max);
-        for pending in all.pending.values_mut().filter(|pending| pending.node == node) {
-            pending.earliest_ms = readings_ms.into_iter().fold(pending.earliest_ms, u64::min);
-        }
+        all.latest_ms
+            .update(|latest_ms| readings_ms.into_iter().chain(replaced_ms).fold(latest_ms, u64::max));
+        all.requests.borrow_mut().see_clock(node, readings_ms[0].min(readings_ms[1]));
         let ignores_clock =
             core.cores().all(|core| core.latest_time().wall_ms + IGNORED_LEAD_MS < readings_ms[0]);
         if ignores_clock || core.cores().any(|core| core.operation_lead_ms() > 0) {
-            all.private.clock_is_off(node);
+            all.private.borrow_mut().clock_is_off(node);
         }
-        all.shared.see_step(node, core, all.latest_ms);
+        all.shared.borrow_mut().see_step(node, core, all.latest_ms.get());
     }
 
     /// Records that a node's replica of a group begins or ends.
     pub(crate) fn offline_clients_see_new_replica(&mut self, node: usize, group: GroupId) {
-        let Some(all) = &mut self.offline else { return };
-        all.private.replica_changes(node, group);
-        all.shared.replica_changes(node, group);
+        let Some(all) = &self.offline else { return };
+        all.private.borrow_mut().replica_changes(node, group);
+        all.shared.borrow_mut().replica_changes(node, group);
     }
 
     /// Whether all requests have ended, and all acknowledged writes are resolved.
     pub(crate) fn are_offline_clients_done(&self) -> Result<(), Failure> {
         let Some(all) = &self.offline else { return Ok(()) };
-        if (0..self.nodes()).any(|node| all.is_busy(node)) {
-            let explanation = format!("connections {:?} are waiting", all.pending.keys());
+        let requests = all.requests.borrow();
+        if (0..self.nodes()).any(|node| requests.is_busy(node)) {
+            let explanation = format!("connections {:?} are waiting", requests.sockets());
             return Err(Failure::liveness("clients receive their replies", explanation));
         }
-        match all.acknowledged.iter().find(|dot| !self.checkers.knows(**dot)) {
+        match requests.acknowledged.iter().find(|dot| !self.checkers.knows(**dot)) {
             Some(dot) => {
                 Err(Failure::liveness("acknowledged tentative writes are resolved", dot.to_string()))
             }
@@ -215,13 +182,15 @@ impl World {
         if self.failure.is_some() {
             return;
         }
-        let Some(all) = &self.offline else { return };
+        let Some(all) = self.offline.clone() else { return };
+        let private = all.private.borrow();
+        let shared = all.shared.borrow();
         let lifetimes = &self.checkers.lifetimes;
         let records = &self.checkers.records;
         let results = std::iter::once(lifetimes.check_losses(records))
-            .chain(all.private.histories().map(|key| key.check(lifetimes, records)))
-            .chain(all.shared.renewals().map(|renewal| renewal.check(lifetimes, records)))
-            .chain(all.shared.limiters().map(|key| lifetimes.check_limiter(key)));
+            .chain(private.histories().map(|key| key.check(lifetimes, records)))
+            .chain(shared.renewals().map(|renewal| renewal.check(lifetimes, records)))
+            .chain(shared.limiters().map(|key| lifetimes.check_limiter(key)));
         for failure in results.filter_map(Result::err).collect::<Vec<_>>() {
             self.fail(failure);
         }

@@ -7,16 +7,17 @@
 //!
 //! Invariant: a key has at most one pipeline in flight.
 
-use super::Purpose;
+use super::client::{Ended, Exchanged, OfflineClient};
 use super::commands::Source;
 use super::elements::KEY_PREFIX;
-use super::transport::Ended;
 use crate::checkers::excuses::Excuse;
 use crate::checkers::single_origin::{Exchange, PrivateKey};
 use crate::clients::call::Call;
+use crate::clients::tasks::TaskId;
 use crate::world::{World, id_of};
 use proto::ids::GroupId;
 use proto::request::level::Level;
+use std::cell::RefMut;
 use std::collections::VecDeque;
 use weak::limits::MAX_SPARE_COPY_BYTES;
 
@@ -27,63 +28,108 @@ const LAST_TTL_MS: u64 = 24 * 3_600_000;
 /// One of this many newest writes is retried.
 const RETRIED_WRITES: usize = 3;
 
-/// A request for the key with this index.
-pub(super) struct PrivateRequest {
-    index: usize,
+/// Gives the client's next key a turn, unless that is still waiting for replies.
+pub(super) async fn use_next_key(client: &OfflineClient) {
+    let node = client.node;
+    let is_whole = move |world: &mut World| {
+        world.machines[node].core().is_some_and(|core| core.rebuilding().next().is_none())
+    };
+    if !client.raw.with_world(is_whole).await {
+        return;
+    }
+    if client.all.private.borrow_mut().retain_used(node) < client.all.params.private_keys {
+        client.spawn(use_new_key).await;
+    }
+    let next = client.all.private.borrow_mut().rotate(node);
+    if let Some(task) = next {
+        client.raw.wake(task).await;
+    }
+}
+
+/// The task of one key. It ends at once if it finds no name for which its node has a replica.
+async fn use_new_key(client: OfflineClient) {
+    let Some(mut writer) = Writer::draw(&client).await else { return };
+    let turns = client.source().random.between(3, client.all.params.key_turns);
+    for turns_left in (0..turns).rev() {
+        writer.key(&client).waiting = Some(client.raw.task());
+        client.raw.park().await;
+        let wall_ms = client.raw.wall_ms(client.node).await;
+        let requests = writer.draw_requests(&mut client.source(), wall_ms, turns_left == 0);
+        let calls: Vec<Call> = requests.iter().map(|request| request.call.clone()).collect();
+        let Exchanged { ends, earliest_ms } = client.exchange(&calls).await.expect("the node serves");
+        let has_lead = has_clock_lead(&client).await;
+        for (request, ended) in requests.into_iter().zip(ends) {
+            // The reference runs in the cluster's time, and the command was converted.
+            let ended = if Excuse::UnknownTime.applies(has_lead) { Ended::Unknown } else { ended };
+            writer.record(&client, request, ended, earliest_ms);
+        }
+    }
+    writer.key(&client).is_finished = true;
+}
+
+async fn has_clock_lead(client: &OfflineClient) -> bool {
+    let node = client.node;
+    let has_lead = move |world: &mut World| {
+        world.machines[node].core().is_some_and(|core| core.first().clock_lead().ends_at_ms().is_some())
+    };
+    client.raw.with_world(has_lead).await
+}
+
+struct Request {
     call: Call,
     is_retry: bool,
 }
 
-struct Key {
+/// The state of a key's task.
+struct Writer {
     name: String,
-    node: usize,
-    group: GroupId,
-    history: PrivateKey,
+    /// Its place in [`PrivateKeys`].
+    index: usize,
     is_sliding: bool,
     has_ids: bool,
     /// The size of its first element, until that is sent.
     large_bytes: Option<usize>,
-    turns_left: u64,
-    in_flight: usize,
-    /// Whether its node's replica or clock has changed so that further replies cannot be checked.
-    is_abandoned: bool,
     /// The session of its causal requests. A cut may hide their writes from other sessions.
     token: Option<String>,
     /// Its acknowledged writes that have used their request IDs. One that logs nothing does not.
     retriable: Vec<Call>,
 }
 
-impl Key {
-    fn draw(source: &mut Source, world: &World, node: usize) -> Option<Key> {
-        let core = world.machines[node].core()?;
-        let number = source.next_number();
-        let mut names = (0..8).map(|nth| format!("{KEY_PREFIX}private-{number}-{nth}}}"));
-        let name = names.find(|name| core.replica_key(&bytes::Bytes::from(name.clone())).is_some())?;
-        let random = &mut source.random;
-        let is_large = world.params.memory_limit_bytes.is_none() && random.chance(1, 12);
-        Some(Key {
-            node,
-            group: world.group_of(&name),
-            history: PrivateKey::new(name.clone().into()),
+impl Writer {
+    async fn draw(client: &OfflineClient) -> Option<Writer> {
+        let node = client.node;
+        let number = client.source().next_number();
+        let find_name = move |world: &mut World| {
+            let core = world.machines[node].core()?;
+            let mut names = (0..8).map(|nth| format!("{KEY_PREFIX}private-{number}-{nth}}}"));
+            let name = names.find(|name| core.replica_key(&bytes::Bytes::from(name.clone())).is_some())?;
+            Some((world.group_of(&name), name))
+        };
+        let (group, name) = client.raw.with_world(find_name).await?;
+        let has_room = client.raw.with_world(|world| world.params.memory_limit_bytes.is_none()).await;
+        let random = &mut client.source().random;
+        let is_large = has_room && random.chance(1, 12);
+        Some(Writer {
+            index: client.all.private.borrow_mut().add(&name, node, group),
             name,
             is_sliding: is_large || random.chance(1, 2),
             has_ids: random.chance(1, 2),
             large_bytes: is_large.then(|| *random.pick(&LARGE_BYTES)),
-            turns_left: random.between(3, source.params.key_turns),
-            in_flight: 0,
-            is_abandoned: false,
             token: None,
             retriable: Vec::new(),
         })
     }
 
-    /// The requests of one turn, each with whether it is a retry.
-    fn draw_calls(&mut self, source: &mut Source, wall_ms: u64) -> Vec<(Call, bool)> {
-        self.turns_left -= 1;
+    fn key<'a>(&self, client: &'a OfflineClient) -> RefMut<'a, Key> {
+        RefMut::map(client.all.private.borrow_mut(), |all| &mut all.keys[self.index])
+    }
+
+    /// The requests of one turn.
+    fn draw_requests(&mut self, source: &mut Source, wall_ms: u64, is_last_turn: bool) -> Vec<Request> {
         let count = if source.random.chance(1, 6) { source.random.between(2, 4) } else { 1 };
-        let mut calls = Vec::new();
+        let mut requests = Vec::new();
         for left in (0..count).rev() {
-            let is_last = self.turns_left + left == 0 && source.random.chance(7, 8);
+            let is_last = is_last_turn && left == 0 && source.random.chance(7, 8);
             let mut commands = source.commands(&self.name, Some(wall_ms));
             let lines = match self.large_bytes.take() {
                 Some(bytes) => commands.of_large_value(bytes),
@@ -93,76 +139,26 @@ impl Key {
             };
             let mut call = Call::of_lines(&lines).at(Level::Eventual);
             call.id = (self.has_ids && !call.is_read()).then(|| source.new_id(&self.name));
-            calls.push((call, false));
+            requests.push(Request { call, is_retry: false });
         }
         if source.random.chance(1, 3) {
             let retry = self.retriable.iter().rev().nth(source.random.index(RETRIED_WRITES));
-            let at = source.random.index(calls.len() + 1);
-            calls.splice(at..at, retry.map(|call| (call.clone(), true)));
+            let at = source.random.index(requests.len() + 1);
+            requests.splice(at..at, retry.map(|call| Request { call: call.clone(), is_retry: true }));
         }
         // Requests that carry the same token would be concurrent.
-        if let [(call, _)] = &mut calls[..]
+        if let [Request { call, .. }] = &mut requests[..]
             && source.weak_level() == Level::Causal
         {
             *call = call.clone().at(Level::Causal).after(self.token.clone());
         }
-        calls
-    }
-}
-
-/// The private keys of all nodes.
-pub(super) struct PrivateKeys {
-    keys: Vec<Key>,
-    /// For each node, the indexes of the keys that it uses, in the order of their turns.
-    turns: Vec<VecDeque<usize>>,
-    keys_per_node: usize,
-}
-
-impl PrivateKeys {
-    pub(super) fn new(nodes: usize, keys_per_node: usize) -> PrivateKeys {
-        PrivateKeys { keys: Vec::new(), turns: vec![VecDeque::new(); nodes], keys_per_node }
+        requests
     }
 
-    /// Draws a pipeline for the node's next key, unless that is still waiting for replies.
-    pub(super) fn draw(
-        &mut self,
-        source: &mut Source,
-        world: &World,
-        node: usize,
-    ) -> Option<Vec<(Call, Purpose)>> {
-        world.machines[node].core().filter(|core| core.rebuilding().next().is_none())?;
-        let keys = &mut self.keys;
-        let turns = &mut self.turns[node];
-        turns.retain(|index| {
-            !keys[*index].is_abandoned && keys[*index].turns_left + keys[*index].in_flight as u64 > 0
-        });
-        if turns.len() < self.keys_per_node
-            && let Some(key) = Key::draw(source, world, node)
-        {
-            turns.push_back(keys.len());
-            keys.push(key);
-        }
-        let index = turns.pop_front()?;
-        turns.push_back(index);
-        let key = Some(&mut keys[index]).filter(|key| key.in_flight == 0)?;
-        let calls = key.draw_calls(source, world.machines[node].clocks.now(world.now()).wall_ms);
-        key.in_flight = calls.len();
-        let with_purpose = |(call, is_retry): (Call, bool)| {
-            (call.clone(), Purpose::Private(Box::new(PrivateRequest { index, call, is_retry })))
-        };
-        Some(calls.into_iter().map(with_purpose).collect())
-    }
-
-    /// Handles the end of a request, which ran between these readings of wall clocks.
-    pub(super) fn ended(
-        &mut self,
-        request: PrivateRequest,
-        ended: Ended,
-        [earliest_ms, latest_ms]: [u64; 2],
-    ) {
-        let PrivateRequest { index, call, is_retry } = request;
-        let key = &mut self.keys[index];
-        key.in_flight -= 1;
+    /// Adds a request to the key's history. The node's wall clock was at least at `earliest_ms`.
+    fn record(&mut self, client: &OfflineClient, request: Request, ended: Ended, earliest_ms: u64) {
+        let Request { call, is_retry } = request;
+        let mut key = self.key(client);
         Excuse::UnknownOutcome.applies(matches!(ended, Ended::Unknown));
         match ended {
             Ended::Rejected => {}
@@ -173,15 +169,15 @@ impl PrivateKeys {
             {
                 let reply = served.reply;
                 let dot = served.dot;
-                let latest_ms = latest_ms.max(served.as_of_ms);
+                let latest_ms = client.all.latest_ms.get().max(served.as_of_ms);
                 let exchange =
                     Exchange { command: call.parsed(), reply, dot, is_retry, earliest_ms, latest_ms };
                 key.is_abandoned = !key.history.record(exchange);
                 if call.weakest() == Level::Causal && served.token.is_some() {
-                    key.token = served.token;
+                    self.token = served.token;
                 }
                 if call.id.is_some() && dot.is_some() && !is_retry {
-                    key.retriable.push(call.at(Level::Eventual).after(None));
+                    self.retriable.push(call.at(Level::Eventual).after(None));
                 }
             }
             _ if call.is_read() => {}
@@ -190,6 +186,55 @@ impl PrivateKeys {
                 key.is_abandoned = true;
             }
         }
+    }
+}
+
+/// What the client and the world know of a key.
+struct Key {
+    node: usize,
+    group: GroupId,
+    history: PrivateKey,
+    /// Its task, while that waits for a turn.
+    waiting: Option<TaskId>,
+    /// Whether it has had all its turns and replies.
+    is_finished: bool,
+    /// Whether its node's replica or clock has changed so that further replies cannot be checked.
+    /// It then gets no more turns.
+    is_abandoned: bool,
+}
+
+/// The private keys of all nodes.
+pub(super) struct PrivateKeys {
+    keys: Vec<Key>,
+    /// For each node, the indexes of the keys that it uses, in the order of their turns.
+    turns: Vec<VecDeque<usize>>,
+}
+
+impl PrivateKeys {
+    pub(super) fn new(nodes: usize) -> PrivateKeys {
+        PrivateKeys { keys: Vec::new(), turns: vec![VecDeque::new(); nodes] }
+    }
+
+    /// Adds a key to those that a node uses, and returns its index.
+    fn add(&mut self, name: &str, node: usize, group: GroupId) -> usize {
+        let index = self.keys.len();
+        let history = PrivateKey::new(name.to_owned().into());
+        self.keys.push(Key { node, group, history, waiting: None, is_finished: false, is_abandoned: false });
+        self.turns[node].push_back(index);
+        index
+    }
+
+    /// Drops the keys that a node no longer uses from its turns. Returns how many remain.
+    fn retain_used(&mut self, node: usize) -> usize {
+        self.turns[node].retain(|index| !self.keys[*index].is_abandoned && !self.keys[*index].is_finished);
+        self.turns[node].len()
+    }
+
+    /// Moves on to a node's next key. Returns its task, if that waits for a turn.
+    fn rotate(&mut self, node: usize) -> Option<TaskId> {
+        let index = self.turns[node].pop_front()?;
+        self.turns[node].push_back(index);
+        self.keys[index].waiting.take()
     }
 
     /// Ends the keys of a node whose time differs from its wall clock. The log then does not show

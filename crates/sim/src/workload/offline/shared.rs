@@ -6,29 +6,26 @@
 //!   to any node, also after the ID has left its client's window. A careless client gives one ID
 //!   to several of them.
 
+use super::client::{Ended, OfflineClient, Served};
 use super::commands::{Source, ValueType};
 use super::elements::{KEY_PREFIX, elements_in};
-use super::transport::{Ended, Served};
 use crate::checkers::excuses::Excuse;
 use crate::checkers::renewals::Renewal;
 use crate::clients::call::Call;
 use crate::world::cores::Node;
-use crate::world::{World, number_of};
+use crate::world::number_of;
 use proto::ids::GroupId;
-use proto::log::entry::ClientRequestId;
-use proto::log::tentative::{Dot, Origin};
+use proto::log::tentative::Origin;
 use proto::request::level::Level;
 use proto::values::reply::Reply;
 use shard::limits::MAX_REPLIES_PER_CLIENT;
+use std::cell::RefMut;
 use std::collections::BTreeSet;
 
 /// The keys get new names after this many turns of a client, so that values stay small.
 const GENERATION_TURNS: u64 = 250;
 /// How often a limiter's PEXPIRE is tried.
 const EXPIRY_TRIES: u32 = 100;
-/// The name of the client that reuses request IDs, and how many numbers it takes for one.
-const CARELESS: &str = "careless";
-const NUMBERS_PER_REUSED_ID: u64 = 16;
 
 /// A kind of shared key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,24 +39,98 @@ impl SharedKind {
     pub(super) const ALL: [SharedKind; 3] = [SharedKind::Cart, SharedKind::Limiter, SharedKind::Session];
 }
 
-/// A limiter's PEXPIRE that was not acknowledged yet.
-pub(super) struct OwedExpiry {
-    key: String,
-    /// The node of its client.
-    node: usize,
-    /// The origin of the INCR.
-    origin: Origin,
-    tries: u32,
+/// Uses a key that the client's node shares with its neighbours, or rarely with all.
+pub(super) async fn use_key(client: OfflineClient) {
+    let params = client.all.params;
+    let Some(focus) = params.focus else { return };
+    let nodes = client.raw.with_world(|world| world.nodes()).await;
+    let sharers = if client.source().random.chance(1, 16) { nodes } else { params.sharers };
+    let generation = client.raw.now().0 / (GENERATION_TURNS * params.turn_ns);
+    let number = (client.node + client.source().random.index(sharers)) % nodes;
+    let named = |name: &str| format!("{KEY_PREFIX}{name}-{generation}-{number}}}");
+    let is_focused = client.source().random.chance(1, 2);
+    let kind = if is_focused { focus } else { *client.source().random.pick(&SharedKind::ALL) };
+    match kind {
+        SharedKind::Cart => use_cart(&client, named("cart")).await,
+        SharedKind::Limiter if client.source().random.chance(1, 3) => {
+            use_quota(&client, named("quota")).await
+        }
+        SharedKind::Limiter => use_limiter(&client, named("limit")).await,
+        SharedKind::Session => use_session(&client, named("session")).await,
+    }
 }
 
-/// What the outcome of a request is needed for.
-pub(super) enum SharedRequest {
-    Renewal(String),
-    Hit(String),
-    Expiry(OwedExpiry),
-    /// Another write may have its request ID.
-    Careless,
-    Other,
+fn keys(client: &OfflineClient) -> RefMut<'_, SharedKeys> {
+    client.all.shared.borrow_mut()
+}
+
+/// Sends these lines at a weak level, at the end of the present turn.
+async fn write(client: &OfflineClient, lines: &[String]) -> Ended {
+    let level = client.source().weak_level();
+    client.await_turn().await;
+    client.call(Call::of_lines(lines).at(level)).await
+}
+
+async fn use_cart(client: &OfflineClient, key: String) {
+    let lines = client.source().commands(&key, None).of_cart();
+    let Ended::Served(Served { reply, dot: Some(dot), .. }) = write(client, &lines).await else { return };
+    let is_renewal = lines.len() > 1;
+    if is_renewal && !dot.origin.is_hints() {
+        let name = key.clone();
+        let group = client.raw.with_world(move |world| world.group_of(&name)).await;
+        let found = elements_in(format!("{reply:?}").as_bytes());
+        let renewal = Renewal { key: key.into(), dot, found, resolved_by_ms: u64::MAX, lost_replica: false };
+        keys(client).open_renewals.push((group, renewal));
+    }
+}
+
+/// Uses a limiter that gets its expiry in the same transaction.
+async fn use_quota(client: &OfflineClient, key: String) {
+    keys(client).limiters.insert(key.clone());
+    let ttl_ms = client.all.params.ttl_ms();
+    write(client, &[format!("INCR {key}"), format!("PEXPIRE {key} {ttl_ms} NX")]).await;
+}
+
+/// Uses a limiter that gets its expiry from the client whose INCR has created it.
+async fn use_limiter(client: &OfflineClient, key: String) {
+    keys(client).limiters.insert(key.clone());
+    let is_excused = match write(client, &[format!("INCR {key}")]).await {
+        Ended::Served(Served { reply: Reply::Int(1), dot: Some(dot), .. }) => {
+            !expire(client, &key, dot.origin).await
+        }
+        ended => Excuse::UnknownOutcome.applies(matches!(ended, Ended::Unknown)),
+    };
+    if is_excused {
+        keys(client).excused_limiters.insert(key);
+    }
+}
+
+/// Tries a limiter's PEXPIRE once in each turn. Returns whether this origin has acknowledged it.
+async fn expire(client: &OfflineClient, key: &str, origin: Origin) -> bool {
+    let call = Call::new(format!("PEXPIRE {key} {}", client.all.params.ttl_ms())).at(Level::Eventual);
+    let mut tries = 0;
+    loop {
+        client.await_turn().await;
+        tries += 1;
+        if Excuse::UnknownOutcome.applies(tries > EXPIRY_TRIES) {
+            return false;
+        }
+        if let Ended::Served(Served { dot, .. }) = client.call(call.clone()).await {
+            return !Excuse::SecondOrigin.applies(dot.map(|dot| dot.origin) != Some(origin));
+        }
+    }
+}
+
+/// Sends a session's calls concurrently. The checkers of the log verify their effects.
+async fn use_session(client: &OfflineClient, key: String) {
+    let calls = keys(client).draw_session(&mut client.source(), key);
+    for call in calls {
+        let send = async move |client: OfflineClient| {
+            client.await_turn().await;
+            client.call(call).await;
+        };
+        client.spawn(send).await;
+    }
 }
 
 /// What the clients know of these keys.
@@ -67,7 +138,6 @@ pub(super) enum SharedRequest {
 pub(super) struct SharedKeys {
     /// The writes with request IDs, with their keys.
     retries: Vec<(String, Call)>,
-    owed: Vec<OwedExpiry>,
     /// The limiters, and those whose INCR had no PEXPIRE at the same origin.
     limiters: BTreeSet<String>,
     excused_limiters: BTreeSet<String>,
@@ -77,49 +147,6 @@ pub(super) struct SharedKeys {
 }
 
 impl SharedKeys {
-    /// Draws requests for a key that this node shares with its neighbours, or rarely with all.
-    pub(super) fn draw(
-        &mut self,
-        source: &mut Source,
-        world: &World,
-        node: usize,
-    ) -> Vec<(Call, SharedRequest)> {
-        let params = source.params;
-        let random = &mut source.random;
-        let nodes = world.nodes();
-        let Some(focus) = params.focus else { return Vec::new() };
-        let sharers = if random.chance(1, 16) { nodes } else { params.sharers };
-        let generation = world.now().0 / (GENERATION_TURNS * params.turn_ns);
-        let number = (node + random.index(sharers)) % nodes;
-        let named = |name: &str| format!("{KEY_PREFIX}{name}-{generation}-{number}}}");
-        match if random.chance(1, 2) { focus } else { *random.pick(&SharedKind::ALL) } {
-            SharedKind::Cart => {
-                let key = named("cart");
-                let lines = source.commands(&key, None).of_cart();
-                let purpose =
-                    if lines.len() > 1 { SharedRequest::Renewal(key) } else { SharedRequest::Other };
-                vec![(Call::of_lines(&lines).at(source.weak_level()), purpose)]
-            }
-            SharedKind::Limiter => {
-                let is_transaction = random.chance(1, 3);
-                let key = named(if is_transaction { "quota" } else { "limit" });
-                self.limiters.insert(key.clone());
-                let mut lines = vec![format!("INCR {key}")];
-                lines.extend(is_transaction.then(|| format!("PEXPIRE {key} {} NX", params.ttl_ms())));
-                let purpose = if is_transaction { SharedRequest::Other } else { SharedRequest::Hit(key) };
-                vec![(Call::of_lines(&lines).at(source.weak_level()), purpose)]
-            }
-            SharedKind::Session => {
-                let calls = self.draw_session(source, named("session"));
-                let with_purpose = |call: Call| {
-                    let is_careless = call.id.as_ref().is_some_and(|id| *id.client == *CARELESS.as_bytes());
-                    (call, if is_careless { SharedRequest::Careless } else { SharedRequest::Other })
-                };
-                calls.into_iter().map(with_purpose).collect()
-            }
-        }
-    }
-
     fn draw_session(&mut self, source: &mut Source, key: String) -> Vec<Call> {
         if !self.retries.is_empty() && source.random.chance(1, 4) {
             return self.draw_retry(source);
@@ -136,11 +163,8 @@ impl SharedKeys {
             } else {
                 key.clone()
             };
-            call.id = Some(if source.random.chance(1, 4) {
-                ClientRequestId::new(CARELESS, 1 + source.next_number() / NUMBERS_PER_REUSED_ID)
-            } else {
-                source.new_id(&name)
-            });
+            call.id =
+                Some(if source.random.chance(1, 4) { source.careless_id() } else { source.new_id(&name) });
             self.retries.push((key, call.clone()));
         }
         vec![call]
@@ -155,65 +179,6 @@ impl SharedKeys {
         }
         let later = Call::new(format!("INCR later{key}"));
         (0..=MAX_REPLIES_PER_CLIENT).map(|_| later.clone().with_id(source.new_id(&key))).collect()
-    }
-
-    /// Counts a try of each expiry that a node's client owes. Returns them if the node serves.
-    pub(super) fn try_expiries(
-        &mut self,
-        node: usize,
-        serves: bool,
-        ttl_ms: u64,
-    ) -> Vec<(Call, SharedRequest)> {
-        let mut calls = Vec::new();
-        for mut owed in self.owed.extract_if(.., |owed| owed.node == node).collect::<Vec<_>>() {
-            owed.tries += 1;
-            if Excuse::UnknownOutcome.applies(owed.tries > EXPIRY_TRIES) {
-                self.excused_limiters.insert(owed.key);
-            } else if serves {
-                let call = Call::new(format!("PEXPIRE {} {ttl_ms}", owed.key)).at(Level::Eventual);
-                calls.push((call, SharedRequest::Expiry(owed)));
-            } else {
-                self.owed.push(owed);
-            }
-        }
-        calls
-    }
-
-    pub(super) fn owes_expiry(&self, node: usize) -> bool {
-        self.owed.iter().any(|owed| owed.node == node)
-    }
-
-    /// Handles the end of a request of this node's client.
-    pub(super) fn ended(&mut self, request: SharedRequest, ended: Ended, world: &World, node: usize) {
-        match (request, ended) {
-            (SharedRequest::Renewal(key), Ended::Served(Served { reply, dot: Some(dot), .. }))
-                if !dot.origin.is_hints() =>
-            {
-                let group = world.group_of(&key);
-                let found = elements_in(format!("{reply:?}").as_bytes());
-                let renewal =
-                    Renewal { key: key.into(), dot, found, resolved_by_ms: u64::MAX, lost_replica: false };
-                self.open_renewals.push((group, renewal));
-            }
-            (
-                SharedRequest::Hit(key),
-                Ended::Served(Served { reply: Reply::Int(1), dot: Some(Dot { origin, .. }), .. }),
-            ) => {
-                self.owed.push(OwedExpiry { key, node, origin, tries: 0 });
-            }
-            (SharedRequest::Hit(key), ended)
-                if Excuse::UnknownOutcome.applies(matches!(ended, Ended::Unknown)) =>
-            {
-                self.excused_limiters.insert(key);
-            }
-            (SharedRequest::Expiry(owed), Ended::Rejected | Ended::Unknown) => self.owed.push(owed),
-            (SharedRequest::Expiry(owed), Ended::Served(Served { dot, .. }))
-                if Excuse::SecondOrigin.applies(dot.map(|dot| dot.origin) != Some(owed.origin)) =>
-            {
-                self.excused_limiters.insert(owed.key);
-            }
-            _ => {}
-        }
     }
 
     /// Notes the renewals whose verdicts a node has learned, when no clock is past `latest_ms`.

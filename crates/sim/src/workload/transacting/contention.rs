@@ -7,15 +7,17 @@
 //! Long scripts get a batch each. The sequencer then has a backlog, and sends each part right
 //! behind the last outcome, which is when waiting requests can starve.
 
-use super::requests::{Checked, Draw};
-use super::{CLIENTS, Pending, Scenario, WORKERS, tally};
+use super::checks::Stop;
+use super::client::Transactor;
+use super::{CLIENTS, Pending, WORKERS, tally};
 use crate::checkers::excuses::Excuse;
+use crate::clients::tasks::TaskId;
 use crate::runner::verdict::Failure;
 use crate::world::cores::MAX_DELAY_US;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Event, World};
-use proto::limits::{MAX_CLOCK_OFFSET_MS, MAX_DEADLINE_MS};
+use proto::limits::MAX_CLOCK_OFFSET_MS;
 use proto::request::error::ErrorKind;
 use proto::request::outcome::Outcome;
 
@@ -38,6 +40,7 @@ const SLACK_NS: u64 = 400 * MILLISECOND;
 const NEW_LEADER_NS: u64 = 250 * MILLISECOND;
 
 /// The state of the phase.
+#[derive(Clone, Copy)]
 pub(super) struct Contention {
     has_long_scripts: bool,
     /// The clients stop when this many batches are committed.
@@ -47,23 +50,18 @@ pub(super) struct Contention {
     distance_ns: u64,
 }
 
-fn draw_request(draw: &mut Draw<'_>, has_long_scripts: bool) -> Vec<Checked> {
-    let mut checked = match draw.client.checked_sub(WRITERS) {
-        None if has_long_scripts || draw.random.chance(1, 2) => {
-            tally::transfer_by_script(draw, has_long_scripts)
-        }
-        None => tally::transfer_by_transaction(draw),
-        Some(0) => tally::increment(draw, "linearizable"),
-        Some(1) => tally::read_one(draw),
-        Some(_) => tally::read_both(draw),
-    };
-    checked.call.consistency.deadline_ms = Some(MAX_DEADLINE_MS);
-    vec![checked]
-}
-
 impl Contention {
-    pub(super) fn scenario(&self) -> Scenario {
-        if self.has_long_scripts { |draw| draw_request(draw, true) } else { |draw| draw_request(draw, false) }
+    /// Sends a client's request, and checks the reply.
+    pub(super) async fn act(self, client: &mut Transactor) -> Result<(), Stop> {
+        match client.number.checked_sub(WRITERS) {
+            None if self.has_long_scripts || client.random().chance(1, 2) => {
+                tally::transfer_by_script(client, self.has_long_scripts).await
+            }
+            None => tally::transfer_by_transaction(client).await,
+            Some(0) => tally::increment(client, "linearizable").await,
+            Some(1) => tally::read_one(client).await,
+            Some(_) => tally::read_both(client).await,
+        }
     }
 
     /// The pause before a client's next request. `None` if the phase is over.
@@ -80,7 +78,7 @@ impl Contention {
         batches: u64,
         leaders_known_at: Instant,
     ) -> Result<(), Failure> {
-        let request = &pending.request;
+        let request = &pending.call;
         if let Some(Outcome::Failed(failure)) = outcome
             && !Excuse::MemoryFull.applies(failure.kind == ErrorKind::OutOfMemory)
         {
@@ -110,8 +108,8 @@ impl World {
     /// Records that a leadership is being transferred, or has begun.
     pub(crate) fn leader_changes(&mut self) {
         let known_at = self.now().after(NEW_LEADER_NS + self.params.network.wide_round_trip_ns());
-        if let Some(all) = &mut self.transacting {
-            all.leaders_known_at = known_at;
+        if let Some(all) = &self.transacting {
+            all.leaders_known_at.set(known_at);
         }
     }
 
@@ -143,16 +141,17 @@ impl World {
     pub(crate) fn contend(&mut self) -> bool {
         let round_ns = self.round_ns();
         let last_batch = self.checkers.batches() + BATCHES;
-        let Some(all) = &mut self.transacting else { return false };
+        let Some(all) = self.transacting.clone() else { return false };
         let network = self.params.network;
         let distance_ns = network.regions.map_or(0, |_| 4 * network.wide_round_trip_ns());
-        all.contention =
-            Some(Contention { has_long_scripts: all.random.chance(1, 2), last_batch, round_ns, distance_ns });
+        let has_long_scripts = all.random.borrow_mut().chance(1, 2);
+        let mut contention = Contention { has_long_scripts, last_batch, round_ns, distance_ns };
+        all.contention.set(Some(contention));
         self.trace.add(self.schedule.now(), None, "contention", &[], String::new);
-        for client in 0..CLIENTS - WORKERS {
+        for task in (0..CLIENTS - WORKERS).map(TaskId::Transactor) {
             // Its connection may still watch a key.
-            self.disconnect_transactor(client);
-            self.schedule.after(0, Event::TransactorSends { client });
+            self.disconnect_task(task);
+            self.schedule.after(0, Event::TaskWakes { task });
         }
         // With full memory, batches may reject all requests.
         let end = self.now().after(SLACK_NS + BATCHES * MAX_ROUNDS_WAITED * round_ns);
@@ -160,20 +159,16 @@ impl World {
             self.run_until(self.next_event_at().after(10 * round_ns));
             let now = self.now();
             let batches = self.checkers.batches();
-            let Some(all) = &mut self.transacting else { break };
-            let Some(contention) = &mut all.contention else { break };
             if now >= end {
                 contention.last_batch = 0;
+                all.contention.set(Some(contention));
             }
-            let Some(contention) = &all.contention else { break };
-            let checked = all
-                .pending()
-                .try_for_each(|pending| contention.check(pending, None, now, batches, all.leaders_known_at));
-            if batches >= contention.last_batch && all.pending().next().is_none() {
-                all.contention = None;
+            if batches >= contention.last_batch && all.are_answered().is_ok() {
+                all.contention.set(None);
                 break;
             }
-            if let Err(failure) = checked {
+            let known_at = all.leaders_known_at.get();
+            if let Err(failure) = all.check_pending(|it| contention.check(it, None, now, batches, known_at)) {
                 self.fail(failure);
             }
         }

@@ -7,9 +7,11 @@
 //! * A transaction that watches a counter sees the value that its client read after the WATCH.
 //! * No element is delivered twice, and at the end none remains while a worker is blocked.
 
-use super::requests::{Checked, Draw, Received, for_each, number, require, the_same};
-use super::{Ledger, State};
+use super::checks::{Stop, number, require, the_same};
+use super::client::Transactor;
+use super::{State, for_each};
 use crate::clients::call::Call;
+use crate::clients::client::CallError;
 use bytes::Bytes;
 use proto::values::reply::Reply;
 use std::collections::BTreeSet;
@@ -30,123 +32,114 @@ pub(super) struct Counters {
     delivered: BTreeSet<Bytes>,
 }
 
-/// What one connection knows about them.
-#[derive(Default)]
-pub(super) struct Session {
-    /// The greatest value that it has seen.
-    seen: i64,
-    /// Whether it has sent WATCH, which affects its next transaction in any scenario.
-    pub(super) has_sent_watch: bool,
-    is_watching: bool,
-    /// The value that it has read after its WATCH.
-    watched_value: Option<i64>,
-}
-
-pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
-    let mut increments = for_each("INCR", &COUNTERS);
-    if std::mem::take(&mut draw.session.has_sent_watch) {
-        return vec![
-            match (std::mem::take(&mut draw.session.is_watching), draw.session.watched_value.take()) {
-                (true, Some(value)) => raise(draw.ledger, Call::multi(&increments), Some(value + 1)),
-                _ => Checked::plain(Call::new("UNWATCH")),
-            },
-        ];
-    }
+pub(super) async fn act(client: &mut Transactor) -> Result<(), Stop> {
     let reads = for_each("GET", &COUNTERS);
-    vec![match draw.random.below(9) {
+    let kind = client.random().below(9);
+    match kind {
         0 => {
-            increments.push(format!("RPUSH {} {}", draw.random.pick(&QUEUES), draw.unique));
-            raise(draw.ledger, Call::multi(&increments), None)
+            let queue = *client.random().pick(&QUEUES);
+            let mut lines = for_each("INCR", &COUNTERS);
+            lines.push(format!("RPUSH {queue} {}", client.unique));
+            raise(client, Call::multi(&lines), None).await
         }
         1 => {
             let writes = COUNTERS.iter().enumerate().map(|(at, key)| format!("SET {key} ${at}+1"));
             let lines: Vec<String> = reads.iter().cloned().chain(writes).chain(reads.clone()).collect();
-            let call = draw.script("raise", &lines);
-            raise(draw.ledger, call, None)
+            let call = client.script("raise", &lines);
+            raise(client, call, None).await
         }
-        2 => return watch(draw),
+        2 => raise_with_watch(client).await,
         3 => {
-            let call = draw.atomically("read", &reads);
-            read(draw, call, "linearizable")
+            let call = client.atomically("read", &reads);
+            read(client, call, "linearizable").await
         }
         4 | 5 => {
-            let level = draw.strong_level();
-            read(draw, Call::new(format!("MGET@{level} {}", COUNTERS.join(" "))), level)
+            let level = client.strong_level();
+            read(client, Call::new(format!("MGET@{level} {}", COUNTERS.join(" "))), level).await
         }
         _ => {
-            let level = *draw.random.pick(&["linearizable", "sequential", "causal"]);
-            let key = draw.random.pick(&COUNTERS);
-            read(draw, Call::new(format!("GET@{level} {key}")), level)
+            let level = *client.random().pick(&["linearizable", "sequential", "causal"]);
+            let key = *client.random().pick(&COUNTERS);
+            read(client, Call::new(format!("GET@{level} {key}")), level).await
         }
-    }]
+    }
 }
 
 /// Checks values of the counters, none of which may be below `least`. Returns their value.
-fn observe(received: &mut Received<'_>, values: &[Reply], least: i64) -> Result<i64, String> {
+fn observe(client: &mut Transactor, values: &[Reply], least: i64) -> Result<i64, String> {
     let value = number(the_same(values)?)?;
-    let possible = least.max(received.session.seen)..=received.ledger.counters.possible;
+    let possible = least.max(client.seen)..=client.ledger().counters.possible;
     require(possible.contains(&value), format!("{possible:?} were possible"))?;
-    received.session.seen = value;
+    client.seen = value;
     Ok(value)
 }
 
-fn read(draw: &Draw<'_>, call: Call, level: &str) -> Checked {
+async fn read(client: &mut Transactor, call: Call, level: &str) -> Result<(), Stop> {
     let is_linearizable = level == "linearizable";
-    let least = if is_linearizable { draw.ledger.counters.newest } else { 0 };
-    Checked::new(INVARIANT, call, move |mut received| {
-        let replies = received.replies;
-        let value = observe(&mut received, replies, least)?;
-        let newest = &mut received.ledger.counters.newest;
-        *newest = if is_linearizable { value.max(*newest) } else { *newest };
-        Ok(())
-    })
-}
-
-/// A request that increments the counters. With a watch, it is nil or leads to `expected`.
-fn raise(ledger: &mut Ledger, call: Call, expected: Option<i64>) -> Checked {
-    ledger.counters.possible += 1;
-    let least = ledger.counters.newest + 1;
-    let is_script = !call.is_transaction();
-    let check = move |mut received: Received<'_>| {
-        if expected.is_some() && received.replies == [Reply::NilArray] {
-            received.ledger.counters.possible -= 1;
-            return Ok(());
-        }
-        let first = if is_script { 2 * COUNTERS.len() } else { 0 };
-        let values = received.replies.get(first..first + COUNTERS.len()).ok_or("replies are missing")?;
-        let value = observe(&mut received, values, least)?;
-        require(expected.is_none_or(|expected| expected == value), "the watched counter had changed")?;
-        let counters = &mut received.ledger.counters;
+    let least = if is_linearizable { client.ledger().counters.newest } else { 0 };
+    let replies = client.call(INVARIANT, call).await?;
+    let value = observe(client, &replies, least)?;
+    if is_linearizable {
+        let counters = &mut client.ledger().counters;
         counters.newest = counters.newest.max(value);
-        require(counters.raised.insert(value), "another increment led to the same value")
+    }
+    Ok(())
+}
+
+/// Sends a request that increments the counters. With a watch, it is nil or leads to `expected`.
+async fn raise(client: &mut Transactor, call: Call, expected: Option<i64>) -> Result<(), Stop> {
+    // A script reads and writes each counter before it returns their values.
+    let first = if call.is_transaction() { 0 } else { 2 * COUNTERS.len() };
+    let least = client.ledger().counters.newest + 1;
+    client.ledger().counters.possible += 1;
+    let result = client.call(INVARIANT, call).await;
+    let is_aborted = expected.is_some() && matches!(result.as_deref(), Ok([Reply::NilArray]));
+    if is_aborted || result == Err(CallError::Rejected) {
+        client.ledger().counters.possible -= 1;
+        return Ok(());
+    }
+    let replies = result?;
+    let values = replies.get(first..first + COUNTERS.len()).ok_or("replies are missing".to_owned())?;
+    let value = observe(client, values, least)?;
+    require(expected.is_none_or(|expected| expected == value), "the watched counter had changed")?;
+    let counters = &mut client.ledger().counters;
+    counters.newest = counters.newest.max(value);
+    Ok(require(counters.raised.insert(value), "another increment led to the same value")?)
+}
+
+/// Watches a counter and reads it. The transaction follows in the client's next turn.
+async fn raise_with_watch(client: &mut Transactor) -> Result<(), Stop> {
+    let key = *client.random().pick(&COUNTERS);
+    let least = client.ledger().counters.newest;
+    client.send(INVARIANT, Call::new(format!("WATCH {key}"))).await;
+    client.send(INVARIANT, Call::new(format!("GET {key}"))).await;
+    let watch = client.receive().await;
+    if let Ok(replies) = &watch {
+        require(*replies == [Reply::OK], "it failed")?;
+    }
+    let value = match client.receive().await {
+        Ok(replies) => Some(observe(client, &replies, least)?),
+        Err(_) => None,
     };
-    Checked::new(INVARIANT, call, check).on_rejection(|ledger| ledger.counters.possible -= 1)
+    if !client.continues().await {
+        return Ok(());
+    }
+    match (watch, value) {
+        (Ok(_), Some(value)) => {
+            raise(client, Call::multi(&for_each("INCR", &COUNTERS)), Some(value + 1)).await
+        }
+        // The watch would affect the connection's next transaction in any scenario.
+        _ => client.execute(Call::new("UNWATCH")).await,
+    }
 }
 
-/// Watches a counter and reads it. The client's next request is the transaction.
-fn watch(draw: &mut Draw<'_>) -> Vec<Checked> {
-    let key = *draw.random.pick(&COUNTERS);
-    draw.session.has_sent_watch = true;
-    let watch = Checked::new(INVARIANT, Call::new(format!("WATCH {key}")), |received| {
-        received.session.is_watching = true;
-        require(received.replies == [Reply::OK], "it failed")
-    });
-    let least = draw.ledger.counters.newest;
-    let get = Checked::new(INVARIANT, Call::new(format!("GET {key}")), move |mut received| {
-        let replies = received.replies;
-        received.session.watched_value = Some(observe(&mut received, replies, least)?);
-        Ok(())
-    });
-    vec![watch, get]
-}
-
-/// The request of a worker.
-pub(super) fn block(_: &mut Draw<'_>) -> Vec<Checked> {
+/// The turn of a worker.
+pub(super) async fn take_job(client: &mut Transactor) -> Result<(), Stop> {
     let call = Call::new(format!("BLPOP {} 0", QUEUES.join(" ")));
-    vec![Checked::new("an element is delivered once", call, |received| match received.replies {
-        [_, Reply::Bulk(element)] if received.ledger.counters.delivered.insert(element.clone()) => Ok(()),
-        _ => Err("the element is not new".to_owned()),
-    })]
+    match &client.call("an element is delivered once", call).await?[..] {
+        [_, Reply::Bulk(element)] if client.ledger().counters.delivered.insert(element.clone()) => Ok(()),
+        _ => Err(Stop::Violated("the element is not new".to_owned())),
+    }
 }
 
 pub(super) fn check_state(state: &State<'_>) -> Result<(), String> {

@@ -5,50 +5,52 @@
 //! * A script that increments them stores what it was told in two *witnesses*, which do not expire.
 //!   The numbers agree with these until they expire or another request writes them.
 
-use super::requests::{Checked, Draw, for_each, number, require, the_same};
+use super::checks::{Stop, number, require, the_same};
+use super::client::Transactor;
+use super::for_each;
 use crate::clients::call::Call;
+use crate::world::schedule::MILLISECOND;
 use proto::values::reply::Reply;
 
 const INVARIANT: &str = "keys expire at one point in time in all shards";
 const LEASES: [&str; 2] = ["{a}lease", "{b}lease"];
 const WITNESSES: [&str; 2] = ["{c}lease-value", "{c}lease-expiry"];
 
-pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
+pub(super) async fn act(client: &mut Transactor) -> Result<(), Stop> {
     let forget = format!("DEL {}", WITNESSES.join(" "));
     let with_expiries = |name: &str| [for_each(name, &LEASES), for_each("PEXPIRETIME", &LEASES)].concat();
     let mut increments = with_expiries("INCR");
-    vec![match draw.random.below(10) {
+    let kind = client.random().below(10);
+    match kind {
         0..3 => {
-            let ttl_ms = draw.random.between(1, 20 + 12 * draw.round_ms);
-            let expiry = if draw.random.chance(1, 2) {
-                format!("PXAT {}", draw.wall_ms + ttl_ms)
+            let round_ms = client.all.round_ns / MILLISECOND;
+            let ttl_ms = client.random().between(1, 20 + 12 * round_ms);
+            let expiry = if client.random().chance(1, 2) {
+                format!("PXAT {}", client.raw.wall_ms(client.node()).await + ttl_ms)
             } else {
                 format!("PX {ttl_ms}")
             };
-            let [first, second] = LEASES.map(|key| format!("SET {key} {}000 {expiry}", draw.unique));
-            Checked::plain(draw.atomically("lease", &[first, second, forget]))
+            let [first, second] = LEASES.map(|key| format!("SET {key} {}000 {expiry}", client.unique));
+            client.execute(client.atomically("lease", &[first, second, forget])).await?;
         }
         3 => {
             increments.push(forget);
-            Checked::new(INVARIANT, Call::multi(&increments), |received| check_pairs(received.replies))
+            check_pairs(&client.call(INVARIANT, Call::multi(&increments)).await?)?;
         }
         4 | 5 => {
             increments.push(format!("MSET {} $0 {} $2", WITNESSES[0], WITNESSES[1]));
-            Checked::new(INVARIANT, draw.script("renew", &increments), |received| {
-                check_pairs(received.replies)
-            })
+            check_pairs(&client.call(INVARIANT, client.script("renew", &increments)).await?)?;
         }
         6 | 7 => {
             let lines = [with_expiries("GET"), for_each("GET", &WITNESSES)].concat();
-            Checked::new(INVARIANT, draw.atomically("inspect", &lines), |received| {
-                check_witnesses(received.replies)
-            })
+            check_witnesses(&client.call(INVARIANT, client.atomically("inspect", &lines)).await?)?;
         }
         _ => {
-            let call = Call::new(format!("MGET@{} {}", draw.strong_level(), LEASES.join(" ")));
-            Checked::new(INVARIANT, call, |received| the_same(received.replies).map(drop))
+            let call = Call::new(format!("MGET@{} {}", client.strong_level(), LEASES.join(" ")));
+            the_same(&client.call(INVARIANT, call).await?)?;
         }
-    }]
+    }
+    Ok(())
 }
 
 /// Checks two values, followed by two expiry times.

@@ -2,43 +2,45 @@
 //!
 //! Each *scenario* has its own keys, and an invariant that its requests keep if they are atomic and
 //! take effect once. Every reply is checked against it, and so are backups and the final state.
-//! From time to time all clients send requests of one scenario, so that they contend.
+//! A *conductor* lets all clients send requests of one scenario at a time, so that they contend.
 //!
 //! * `counters`, `mirrors`, `moves`, `expiry`, `tally`, `pipelines`, `stamps`, `cache`: the
 //!   scenarios.
-//! * `requests`: builds requests with their checks.
+//! * `client`: turns, connections and requests. `checks`: what the scenarios' checks share.
 //! * `contention`: a final phase without faults, which checks waiting times.
 //!
 //! Not here: plain commands wrapped in transactions (`atomic`).
 
 mod cache;
+mod checks;
+mod client;
 mod contention;
 mod counters;
 mod expiry;
 mod mirrors;
 mod moves;
 mod pipelines;
-mod requests;
 mod stamps;
 mod tally;
 
 use crate::clients::call::Call;
-use crate::clients::sockets::{Owner, SocketId, standalone_port};
+use crate::clients::raw::RawClient;
+use crate::clients::tasks::TaskId;
 use crate::runner::verdict::Failure;
+use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
-use crate::world::{Event, World};
+use checks::Stop;
+use client::Transactor;
 use contention::Contention;
 use proto::ops::Read;
 use proto::request::command::Command;
-use proto::request::outcome::Outcome;
 use proto::values::reply::Reply;
-use requests::{Checked, Draw};
-use resp::Port;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use worker::io::Input;
+use std::rc::Rc;
 
-pub(crate) use requests::number;
+pub(crate) use checks::number;
 
 /// The clients that take part in the scenarios.
 const ACTIVE: usize = 4;
@@ -48,21 +50,32 @@ const WORKERS: usize = 2;
 const SPARE: usize = 2;
 const CLIENTS: usize = ACTIVE + SPARE + WORKERS;
 
-/// Draws the requests that a client sends together.
-type Scenario = fn(&mut Draw<'_>) -> Vec<Checked>;
+#[derive(Clone, Copy)]
+enum Scenario {
+    Counters,
+    Moves,
+    Tally,
+    Mirrors,
+    Links,
+    Pops,
+    Expiry,
+    Pipelines,
+    Stamps,
+}
 
+/// The conductor picks one of these.
 const SCENARIOS: [Scenario; 11] = [
-    counters::draw,
-    counters::draw,
-    moves::draw_moves,
-    tally::draw,
-    mirrors::draw_values,
-    mirrors::draw_links,
-    moves::draw_pops,
-    expiry::draw,
-    expiry::draw,
-    pipelines::draw,
-    stamps::draw,
+    Scenario::Counters,
+    Scenario::Counters,
+    Scenario::Moves,
+    Scenario::Tally,
+    Scenario::Mirrors,
+    Scenario::Links,
+    Scenario::Pops,
+    Scenario::Expiry,
+    Scenario::Expiry,
+    Scenario::Pipelines,
+    Scenario::Stamps,
 ];
 
 /// What the clients have sent and received, as far as the checks need it.
@@ -77,74 +90,137 @@ struct Ledger {
 
 /// A request in flight.
 struct Pending {
-    request: Checked,
+    call: Call,
+    /// What its reply is checked for.
+    invariant: &'static str,
     sent: Instant,
     /// How many batches were committed by then.
     batches: u64,
 }
 
-struct Client {
-    node: usize,
-    socket: SocketId,
-    is_standalone: bool,
-    pending: VecDeque<Pending>,
-    session: counters::Session,
-}
-
-/// All these clients.
+/// What all these clients share.
 pub(crate) struct Transacting {
-    random: Random,
-    clients: [Option<Client>; CLIENTS],
-    /// Numbers values.
-    count: u64,
-    /// The index of the present scenario, among all.
-    scenario: usize,
-    ledger: Ledger,
-    contention: Option<Contention>,
+    nodes: usize,
+    /// The usual time of a consensus round.
+    round_ns: u64,
+    has_weak_writes: bool,
+    has_cache: bool,
+    prefers_counters: bool,
+    random: RefCell<Random>,
+    /// How many turns the clients have taken.
+    turns: Cell<u64>,
+    scenario: Cell<Scenario>,
+    ledger: RefCell<Ledger>,
+    /// The requests of each client, oldest first.
+    pending: RefCell<[VecDeque<Pending>; CLIENTS]>,
+    contention: Cell<Option<Contention>>,
     /// From when on every node knows the current leaders.
-    leaders_known_at: Instant,
+    leaders_known_at: Cell<Instant>,
 }
 
 impl Transacting {
-    fn new(random: Random) -> Transacting {
-        let (clients, ledger) = Default::default();
-        Transacting {
-            random,
-            clients,
-            count: 0,
-            scenario: 0,
-            ledger,
-            contention: None,
-            leaders_known_at: Instant(0),
-        }
+    fn next_unique(&self) -> u64 {
+        self.turns.update(|turns| turns + 1);
+        self.turns.get()
     }
 
-    /// The requests in flight, except for those that block.
-    fn pending(&self) -> impl Iterator<Item = &Pending> {
-        self.clients[..CLIENTS - WORKERS].iter().flatten().flat_map(|client| &client.pending)
+    /// Checks the requests in flight, except for those that block.
+    fn check_pending(&self, check: impl FnMut(&Pending) -> Result<(), Failure>) -> Result<(), Failure> {
+        self.pending.borrow()[..CLIENTS - WORKERS].iter().flatten().try_for_each(check)
     }
+
+    /// Whether all requests have their replies, except for those that block.
+    fn are_answered(&self) -> Result<(), Failure> {
+        self.check_pending(|it| Err(Failure::liveness("clients receive their replies", it.call.to_string())))
+    }
+}
+
+/// Picks one scenario after another, and gives the clients a turn in each. After healing only
+/// workers get one.
+async fn conduct(raw: RawClient, all: Rc<Transacting>, scenario_ns: u64) {
+    loop {
+        all.scenario.set(*all.random.borrow_mut().pick(&SCENARIOS));
+        let active = if raw.has_faults().await { ACTIVE } else { 0 };
+        for number in (0..active).chain(CLIENTS - WORKERS..CLIENTS) {
+            // Some send at the same moment, so that their requests share a batch.
+            let is_prompt = all.random.borrow_mut().chance(1, 2);
+            let delay_ns = if is_prompt { 0 } else { all.random.borrow_mut().below(4 * all.round_ns) };
+            raw.wake_after(delay_ns, TaskId::Transactor(number)).await;
+        }
+        let pause_ns = all.random.borrow_mut().between(10 * MILLISECOND, scenario_ns);
+        raw.sleep(pause_ns).await;
+    }
+}
+
+/// The program of a client.
+async fn transact(mut client: Transactor) {
+    loop {
+        client.take_turn().await;
+        if let Err(Stop::Violated(why)) = act(&mut client).await {
+            return client.report(&why).await;
+        }
+    }
+}
+
+/// Sends the requests of one turn, and checks their replies.
+async fn act(client: &mut Transactor) -> Result<(), Stop> {
+    if client.is_worker() {
+        return counters::take_job(client).await;
+    }
+    if let Some(contention) = client.all.contention.get() {
+        return contention.act(client).await;
+    }
+    if !client.raw.has_faults().await {
+        return Ok(());
+    }
+    if client.all.has_cache && client.random().chance(1, 2) {
+        return cache::act(client).await;
+    }
+    if client.all.prefers_counters && client.random().chance(7, 8) {
+        return counters::act(client).await;
+    }
+    match client.all.scenario.get() {
+        Scenario::Counters => counters::act(client).await,
+        Scenario::Moves => moves::move_data(client).await,
+        Scenario::Tally => tally::act(client).await,
+        Scenario::Mirrors => mirrors::use_mirrors(client).await,
+        Scenario::Links => mirrors::use_links(client).await,
+        Scenario::Pops => moves::use_pool(client).await,
+        Scenario::Expiry => expiry::act(client).await,
+        Scenario::Pipelines => pipelines::act(client).await,
+        Scenario::Stamps => stamps::act(client).await,
+    }
+}
+
+/// One line with this command for each key.
+fn for_each(name: &str, keys: &[&str]) -> Vec<String> {
+    keys.iter().map(|key| format!("{name} {key}")).collect()
 }
 
 impl World {
     /// From now on there are such clients.
     pub(crate) fn begin_transacting(&mut self) {
-        self.transacting = Some(Transacting::new(self.random.fork("transacting", 0)));
-        self.transacting_ask();
-    }
-
-    /// Picks the next scenario, and lets the idle clients send. After healing only workers do.
-    pub(crate) fn transacting_ask(&mut self) {
-        let Some(mut all) = self.transacting.take() else { return };
-        all.scenario = all.random.index(SCENARIOS.len());
-        for at in 0..CLIENTS {
-            if at >= CLIENTS - WORKERS || at < ACTIVE && self.plan.is_some() {
-                // Some send at the same moment, so that their requests share a batch.
-                let delay = if all.random.chance(1, 2) { 0 } else { all.random.below(4 * self.round_ns()) };
-                self.schedule.after(delay, Event::TransactorSends { client: at });
-            }
+        let all = Rc::new(Transacting {
+            nodes: self.nodes(),
+            round_ns: self.round_ns(),
+            has_weak_writes: self.params.workload.weak.is_on(),
+            has_cache: self.params.has_cache && self.params.memory_limit_bytes.is_some(),
+            prefers_counters: self.params.prefers_counters,
+            random: RefCell::new(self.random.fork("transacting", 0)),
+            turns: Cell::new(0),
+            scenario: Cell::new(SCENARIOS[0]),
+            ledger: RefCell::default(),
+            pending: RefCell::default(),
+            contention: Cell::new(None),
+            leaders_known_at: Cell::new(Instant(0)),
+        });
+        for number in 0..CLIENTS {
+            self.spawn_raw(TaskId::Transactor(number), |raw| {
+                transact(Transactor::new(raw, all.clone(), number))
+            });
         }
-        let pause_ns = all.random.between(10 * MILLISECOND, self.params.scenario_ns);
-        self.schedule.after(pause_ns, Event::TransactingAsk);
+        let scenario_ns = self.params.scenario_ns;
+        self.spawn_raw(TaskId::Conductor, |raw| conduct(raw, all.clone(), scenario_ns));
         self.transacting = Some(all);
     }
 
@@ -155,119 +231,15 @@ impl World {
         2 * network.latency_ns + disk.sync_ns + 2 * disk.operation_ns + self.params.batch_ns
     }
 
-    /// Lets a client send its next requests, if it is idle.
-    pub(crate) fn transactor_sends(&mut self, at: usize) {
-        let Some(mut all) = self.transacting.take() else { return };
-        // The first client sends the pipelines, whose order depends on its port.
-        let changes_port = at == 0 && self.plan.is_some() && all.random.chance(1, 16);
-        let leaves = |client: &mut Client| {
-            self.serving_process(client.node).is_none() || changes_port && client.pending.is_empty()
-        };
-        if let Some(client) = all.clients[at].take_if(leaves) {
-            self.close(client.socket);
-        }
-        if all.clients[at].is_none() {
-            all.clients[at] = self.connect_transactor(at, &mut all.random);
-        }
-        self.send_requests(&mut all, at);
-        self.transacting = Some(all);
-    }
-
-    fn connect_transactor(&mut self, at: usize, random: &mut Random) -> Option<Client> {
-        let first = random.index(self.nodes());
-        let nodes = self.nodes();
-        let is_standalone = random.chance(1, 2);
-        let port = if is_standalone { standalone_port() } else { Port::default() };
-        let mut nodes = (0..nodes).map(|offset| (first + offset) % nodes);
-        let (node, socket) =
-            nodes.find_map(|node| Some((node, self.connect_to(node, port, Owner::Transactor(at))?)))?;
-        Some(Client { node, socket, is_standalone, pending: VecDeque::new(), session: Default::default() })
-    }
-
-    /// Ends a client's connection. The outcomes of its requests in flight stay unknown.
-    pub(crate) fn disconnect_transactor(&mut self, at: usize) {
-        if let Some(client) = self.transacting.as_mut().and_then(|all| all.clients[at].take()) {
-            self.close(client.socket);
-        }
-    }
-
-    fn send_requests(&mut self, all: &mut Transacting, at: usize) {
-        let Some(client) = all.clients[at].as_mut().filter(|client| client.pending.is_empty()) else {
-            return;
-        };
-        let node = client.node;
-        let now = self.now();
-        let has_cache = self.params.has_cache && self.params.memory_limit_bytes.is_some();
-        let scenario: Scenario = match &all.contention {
-            _ if at >= CLIENTS - WORKERS => counters::block,
-            Some(contention) => contention.scenario(),
-            _ if self.plan.is_none() => return,
-            _ if client.session.has_sent_watch => counters::draw,
-            _ if has_cache && all.random.chance(1, 2) => {
-                if all.random.chance(1, 8) {
-                    self.enqueue(node, Input::Change { change: cache::settings(&mut all.random) });
-                }
-                cache::draw
-            }
-            None if self.params.prefers_counters && all.random.chance(7, 8) => counters::draw,
-            None => SCENARIOS[all.scenario],
-        };
-        all.count += 1;
-        let requests = scenario(&mut Draw {
-            random: &mut all.random,
-            ledger: &mut all.ledger,
-            session: &mut client.session,
-            client: at,
-            unique: all.count,
-            wall_ms: self.machines[node].clocks.now(now).wall_ms,
-            round_ms: self.round_ns() / MILLISECOND,
-            has_weak_writes: self.params.workload.weak.is_on(),
-            is_standalone: client.is_standalone,
-        });
-        for checked in requests {
-            self.send_call(client.socket, &checked.call);
-            client.pending.push_back(Pending {
-                request: checked,
-                sent: now,
-                batches: self.checkers.batches(),
-            });
-        }
-    }
-
-    /// Checks the reply to a client's oldest request. The client may then send again.
-    pub(crate) fn transactor_receives(&mut self, at: usize, outcome: &Outcome) -> Result<(), Failure> {
-        let now = self.now();
-        let round_ns = self.round_ns();
-        let batches = self.checkers.batches();
-        let Some(all) = &mut self.transacting else { return Ok(()) };
-        let client = all.clients[at].as_mut().expect("its connection is open");
-        let pending = client.pending.pop_front().expect("each call has one response");
-        pending.request.check(&mut all.ledger, &mut client.session, outcome)?;
-        let pause_ns = match &all.contention {
-            _ if at >= CLIENTS - WORKERS => None,
-            Some(contention) => {
-                contention.check(&pending, Some(outcome), now, batches, all.leaders_known_at)?;
-                contention.pause_ns(at, batches, &mut all.random)
-            }
-            None => all.random.chance(3, 5).then(|| all.random.below(round_ns)),
-        };
-        if let Some(pause_ns) = pause_ns {
-            self.schedule.after(pause_ns, Event::TransactorSends { client: at });
-        }
-        Ok(())
-    }
-
     /// Whether all requests have their replies, and the shards hold what the replies implied.
     pub(crate) fn is_transacted(&self) -> Result<(), Failure> {
         let Some(all) = &self.transacting else { return Ok(()) };
-        if let Some(pending) = all.pending().next() {
-            return Err(Failure::liveness("clients receive their replies", pending.request.to_string()));
-        }
+        all.are_answered()?;
         let cores =
             || self.machines.iter().filter(|machine| !machine.is_lost).filter_map(|machine| machine.core());
         let read = |read: &Read| cores().find_map(|core| core.look(read));
         let state = State(&read);
-        let Ledger { counters, pool, tally, .. } = &all.ledger;
+        let Ledger { counters, pool, tally, .. } = &*all.ledger.borrow();
         state
             .check_invariants()
             .and_then(|()| counters.check_end(&state))

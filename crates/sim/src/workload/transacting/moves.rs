@@ -7,7 +7,8 @@
 //!   set. The shard must remove the very member that the reply names.
 
 use super::State;
-use super::requests::{Checked, Draw, Received, number, require};
+use super::checks::{Stop, number, require};
+use super::client::Transactor;
 use crate::clients::call::Call;
 use bytes::Bytes;
 use proto::values::reply::Reply;
@@ -38,34 +39,33 @@ fn check_census(replies: &[Reply]) -> Result<(), String> {
     require(adds_up, format!("the counts of the lists and parcels are {counts:?}"))
 }
 
-pub(super) fn draw_moves(draw: &mut Draw<'_>) -> Vec<Checked> {
-    let from = draw.random.index(2);
-    vec![match draw.random.below(10) {
+pub(super) async fn move_data(client: &mut Transactor) -> Result<(), Stop> {
+    let from = client.random().index(2);
+    let to = 1 - from;
+    let kind = client.random().below(10);
+    match kind {
         0 => {
-            let lines = ["INCR {c}pushes".to_owned(), format!("RPUSH {} {}", LISTS[from], draw.unique)];
-            Checked::plain(Call::multi(&lines))
+            let lines = ["INCR {c}pushes".to_owned(), format!("RPUSH {} {}", LISTS[from], client.unique)];
+            client.execute(Call::multi(&lines)).await?;
         }
-        1 => Checked::plain(Call::new(format!("MSETNX {} contents {{c}}parcel-created 1", PARCELS[from]))),
-        2..4 => Checked::plain(Call::new(format!("LMOVE {} {} LEFT RIGHT", LISTS[from], LISTS[1 - from]))),
+        1 => {
+            let line = format!("MSETNX {} contents {{c}}parcel-created 1", PARCELS[from]);
+            client.execute(Call::new(line)).await?;
+        }
+        2..4 => client.execute(Call::new(format!("LMOVE {} {} LEFT RIGHT", LISTS[from], LISTS[to]))).await?,
         // It begins by freeing memory, so it also runs at the limit.
         4 => {
-            let lines = [format!("LPOP {}", LISTS[from]), format!("RPUSH {} $0", LISTS[1 - from])];
-            Checked::plain(draw.script("requeue", &lines))
+            let lines = [format!("LPOP {}", LISTS[from]), format!("RPUSH {} $0", LISTS[to])];
+            client.execute(client.script("requeue", &lines)).await?;
         }
-        5..7 => Checked::new(
-            MOVES,
-            Call::new(format!("RENAME {} {}", PARCELS[from], PARCELS[1 - from])),
-            |received| {
-                require(
-                    [Reply::OK, Reply::error("ERR no such key")].contains(&received.replies[0]),
-                    "it failed",
-                )
-            },
-        ),
-        _ => Checked::new(MOVES, draw.atomically("count", &census()), |received| {
-            check_census(received.replies)
-        }),
-    }]
+        5..7 => {
+            let rename = Call::new(format!("RENAME {} {}", PARCELS[from], PARCELS[to]));
+            let replies = client.call(MOVES, rename).await?;
+            require([Reply::OK, Reply::error("ERR no such key")].contains(&replies[0]), "it failed")?;
+        }
+        _ => check_census(&client.call(MOVES, client.atomically("count", &census())).await?)?,
+    }
+    Ok(())
 }
 
 pub(super) fn check_state(state: &State<'_>) -> Result<(), String> {
@@ -79,31 +79,36 @@ pub(super) fn check_state(state: &State<'_>) -> Result<(), String> {
 #[derive(Default)]
 pub(super) struct Pool(BTreeMap<Bytes, bool>);
 
-pub(super) fn draw_pops(draw: &mut Draw<'_>) -> Vec<Checked> {
-    let popped = |is_added: bool| {
-        move |received: Received<'_>| match &received.replies[0] {
-            Reply::Nil => Ok(()),
-            Reply::Bulk(member) if received.ledger.pool.0.insert(member.clone(), is_added).is_none() => {
-                Ok(())
-            }
-            _ => Err("the member is not new".to_owned()),
-        }
-    };
-    let pop = format!("SPOP {POOL}");
-    vec![match draw.random.below(9) {
+pub(super) async fn use_pool(client: &mut Transactor) -> Result<(), Stop> {
+    let line = format!("SPOP {POOL}");
+    let kind = client.random().below(9);
+    match kind {
         0 | 1 => {
-            let is_weak = draw.has_weak_writes && draw.random.chance(1, 2);
+            let is_weak = client.all.has_weak_writes && client.random().chance(1, 2);
             let level = if is_weak { "causal" } else { "linearizable" };
-            let name = draw.unique;
-            Checked::plain(Call::new(format!("SADD@{level} {POOL} {name}a {name}b {name}c")))
+            let name = client.unique;
+            client.execute(Call::new(format!("SADD@{level} {POOL} {name}a {name}b {name}c"))).await
         }
-        2..5 => Checked::new(POPS, draw.script("draw", &[pop, format!("SADD {DRAWN} $0")]), popped(true)),
-        5 | 6 => Checked::new(POPS, Call::multi(&[pop, format!("SCARD {DRAWN}")]), popped(false)),
-        7 => Checked::new(POPS, Call::new(pop), popped(false)),
-        _ => Checked::new(POPS, Call::new(format!("SINTERCARD 2 {POOL} {DRAWN}")), |received| {
-            require(received.replies == [Reply::Int(0)], "a member is in both sets")
-        }),
-    }]
+        2..5 => {
+            let call = client.script("draw", &[line, format!("SADD {DRAWN} $0")]);
+            pop(client, call, true).await
+        }
+        5 | 6 => pop(client, Call::multi(&[line, format!("SCARD {DRAWN}")]), false).await,
+        7 => pop(client, Call::new(line), false).await,
+        _ => {
+            let replies = client.call(POPS, Call::new(format!("SINTERCARD 2 {POOL} {DRAWN}"))).await?;
+            Ok(require(replies == [Reply::Int(0)], "a member is in both sets")?)
+        }
+    }
+}
+
+/// Sends a request that begins with SPOP. `is_added`: it adds the member to `DRAWN`.
+async fn pop(client: &mut Transactor, call: Call, is_added: bool) -> Result<(), Stop> {
+    match &client.call(POPS, call).await?[0] {
+        Reply::Nil => Ok(()),
+        Reply::Bulk(member) if client.ledger().pool.0.insert(member.clone(), is_added).is_none() => Ok(()),
+        _ => Err(Stop::Violated("the member is not new".to_owned())),
+    }
 }
 
 impl Pool {

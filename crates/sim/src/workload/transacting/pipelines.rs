@@ -4,7 +4,8 @@
 //! earlier writes that are no pushes. A cross-shard transaction is ordered with all others. If one
 //! acknowledged write must follow another, it has no earlier time, and no reader sees it alone.
 
-use super::requests::{Checked, Draw, Received, require};
+use super::checks::{Stop, require_no_errors};
+use super::client::Transactor;
 use crate::clients::call::Call;
 use proto::hlc::Timestamp;
 use proto::values::reply::Reply;
@@ -22,6 +23,10 @@ enum Kind {
     Transaction,
 }
 
+/// Each write is one of these.
+const KINDS: [Kind; 7] =
+    [Kind::Record, Kind::Record, Kind::Record, Kind::Push, Kind::Push, Kind::Push, Kind::Transaction];
+
 #[derive(Debug)]
 struct Pipeline {
     orders_writes: bool,
@@ -35,64 +40,74 @@ struct Pipeline {
 #[derive(Default)]
 pub(super) struct Pipelines(BTreeMap<u64, Pipeline>);
 
-pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
-    let pipelines = &mut draw.ledger.pipelines.0;
-    let latest = pipelines.last_key_value();
-    if draw.client > 0
-        && let Some((&number, pipeline)) = latest
-    {
-        return vec![read(number, pipeline)];
+pub(super) async fn act(client: &mut Transactor) -> Result<(), Stop> {
+    let latest = client.ledger().pipelines.latest();
+    match latest {
+        Some((number, kinds)) if client.number > 0 => read(client, number, &kinds).await,
+        Some((number, _)) => write(client, number + 1).await,
+        None => write(client, 0).await,
     }
-    let number = latest.map_or(0, |(number, _)| number + 1);
-    let kinds =
-        [Kind::Record, Kind::Record, Kind::Record, Kind::Push, Kind::Push, Kind::Push, Kind::Transaction];
-    let writes = (0..draw.random.between(2, MAX_WRITES)).map(|_| (*draw.random.pick(&kinds), None)).collect();
-    let pipeline = Pipeline { orders_writes: draw.is_standalone, writes, reads: Vec::new() };
-    let requests = (0..pipeline.writes.len()).map(|at| write(number, &pipeline, at)).collect();
-    pipelines.insert(number, pipeline);
-    if pipelines.len() > MAX_KEPT {
-        pipelines.pop_first();
-    }
-    requests
 }
 
-fn write(number: u64, pipeline: &Pipeline, at: usize) -> Checked {
-    let record = format!("SETBIT record-{at} {number} 1");
-    let call = match pipeline.writes[at].0 {
-        Kind::Record => Call::new(record),
-        Kind::Push => Call::new(format!("RPUSH announced-{at}-queue {number}")),
-        Kind::Transaction => Call::multi(&[record, "EXISTS {a}absent {b}absent".to_owned()]),
-    };
-    Checked::new(INVARIANT, call, move |received| {
-        let as_of = received.as_of;
-        update(received, number, |pipeline| pipeline.writes[at].1 = Some(as_of))
-    })
+async fn write(client: &mut Transactor, number: u64) -> Result<(), Stop> {
+    let count = client.random().between(2, MAX_WRITES);
+    let kinds: Vec<Kind> = (0..count).map(|_| *client.random().pick(&KINDS)).collect();
+    client.ledger().pipelines.add(number, &kinds, client.is_standalone());
+    for (at, kind) in kinds.iter().enumerate() {
+        let record = format!("SETBIT record-{at} {number} 1");
+        let call = match kind {
+            Kind::Record => Call::new(record),
+            Kind::Push => Call::new(format!("RPUSH announced-{at}-queue {number}")),
+            Kind::Transaction => Call::multi(&[record, "EXISTS {a}absent {b}absent".to_owned()]),
+        };
+        client.send(INVARIANT, call).await;
+    }
+    for at in 0..kinds.len() {
+        if let Ok(replies) = client.receive().await {
+            require_no_errors(&replies)?;
+            client.ledger().pipelines.update(number, |it| it.writes[at].1 = Some(client.as_of()))?;
+        }
+    }
+    Ok(())
 }
 
-fn read(number: u64, pipeline: &Pipeline) -> Checked {
-    let line = |(at, (kind, _)): (usize, &(Kind, _))| match kind {
+async fn read(client: &mut Transactor, number: u64, kinds: &[Kind]) -> Result<(), Stop> {
+    let line = |(at, kind): (usize, &Kind)| match kind {
         Kind::Push => format!("LPOS announced-{at}-queue {number}"),
         Kind::Record | Kind::Transaction => format!("GETBIT record-{at} {number}"),
     };
-    let lines: Vec<String> = pipeline.writes.iter().enumerate().map(line).collect();
-    Checked::new(INVARIANT, Call::multi(&lines), move |received| {
-        let replies = received.replies;
-        let is_seen = |((kind, _), reply): (&(Kind, _), &Reply)| match kind {
-            Kind::Push => *reply != Reply::Nil,
-            Kind::Record | Kind::Transaction => *reply == Reply::Int(1),
-        };
-        update(received, number, |pipeline| {
-            pipeline.reads.push(pipeline.writes.iter().zip(replies).map(is_seen).collect());
-        })
-    })
+    let lines: Vec<String> = kinds.iter().enumerate().map(line).collect();
+    let replies = client.call(INVARIANT, Call::multi(&lines)).await?;
+    require_no_errors(&replies)?;
+    let is_seen = |(kind, reply): (&Kind, &Reply)| match kind {
+        Kind::Push => *reply != Reply::Nil,
+        Kind::Record | Kind::Transaction => *reply == Reply::Int(1),
+    };
+    let seen = kinds.iter().zip(&replies).map(is_seen).collect();
+    Ok(client.ledger().pipelines.update(number, |it| it.reads.push(seen))?)
 }
 
-/// Records a reply, and checks its pipeline with everything that is known by now.
-fn update(received: Received<'_>, number: u64, record: impl FnOnce(&mut Pipeline)) -> Result<(), String> {
-    require(!received.replies.iter().any(Reply::is_error), "a valid command failed")?;
-    let Some(pipeline) = received.ledger.pipelines.0.get_mut(&number) else { return Ok(()) };
-    record(pipeline);
-    pipeline.check()
+impl Pipelines {
+    /// The number of the latest one, and its writes.
+    fn latest(&self) -> Option<(u64, Vec<Kind>)> {
+        let (number, pipeline) = self.0.last_key_value()?;
+        Some((*number, pipeline.writes.iter().map(|(kind, _)| *kind).collect()))
+    }
+
+    fn add(&mut self, number: u64, kinds: &[Kind], orders_writes: bool) {
+        let writes = kinds.iter().map(|kind| (*kind, None)).collect();
+        self.0.insert(number, Pipeline { orders_writes, writes, reads: Vec::new() });
+        if self.0.len() > MAX_KEPT {
+            self.0.pop_first();
+        }
+    }
+
+    /// Records a reply, and checks its pipeline with everything that is known by now.
+    fn update(&mut self, number: u64, record: impl FnOnce(&mut Pipeline)) -> Result<(), String> {
+        let Some(pipeline) = self.0.get_mut(&number) else { return Ok(()) };
+        record(pipeline);
+        pipeline.check()
+    }
 }
 
 impl Pipeline {

@@ -5,7 +5,8 @@
 //! two values share one, and none is later than the reply. A script sees no version for its own
 //! write.
 
-use super::requests::{Checked, Draw, Received, require};
+use super::checks::{Stop, exactly, require};
+use super::client::Transactor;
 use crate::clients::call::Call;
 use crate::clients::replies::elements;
 use bytes::Bytes;
@@ -20,38 +21,40 @@ const STAMPS: [&str; 2] = ["{a}stamp", "{b}stamp"];
 #[derive(Default)]
 pub(super) struct Stamps([BTreeMap<Bytes, Bytes>; 2]);
 
-pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
-    let at = draw.random.index(2);
+pub(super) async fn act(client: &mut Transactor) -> Result<(), Stop> {
+    let at = client.random().index(2);
     let key = STAMPS[at];
     let other = STAMPS[1 - at];
-    let value = draw.unique;
+    let value = client.unique;
     let describe = |key: &str| format!("DESCRIBE {key}");
-    vec![match draw.random.below(8) {
-        0 => Checked::plain(Call::new(format!("SET {key} {value}"))),
+    let kind = client.random().below(8);
+    match kind {
+        0 => client.execute(Call::new(format!("SET {key} {value}"))).await?,
         // The sequencer keeps copies of what this script writes.
-        1 | 2 => Checked::plain(draw.script(
-            "stamp",
-            &[format!("GET {key}"), format!("GETSET {other} {value}"), format!("SET {key} {value}")],
-        )),
-        3 | 4 => Checked::new(INVARIANT, Call::new(describe(key)), move |mut received| {
-            let item = &received.replies[0];
-            observe(&mut received, at, item)
-        }),
-        5 | 6 => Checked::new(INVARIANT, draw.script("describe", &STAMPS.map(describe)), |mut received| {
-            let mut replies = received.replies.iter().enumerate();
-            replies.try_for_each(|(at, reply)| observe(&mut received, at, first(reply)?))
-        }),
+        1 | 2 => {
+            let lines =
+                [format!("GET {key}"), format!("GETSET {other} {value}"), format!("SET {key} {value}")];
+            client.execute(client.script("stamp", &lines)).await?;
+        }
+        3 | 4 => {
+            let replies = client.call(INVARIANT, Call::new(describe(key))).await?;
+            observe(client, at, &replies[0])?;
+        }
+        5 | 6 => {
+            let replies = client.call(INVARIANT, client.script("describe", &STAMPS.map(describe))).await?;
+            for (at, reply) in replies.iter().enumerate() {
+                observe(client, at, first(reply)?)?;
+            }
+        }
         _ => {
             let lines = [describe(other), format!("SET {key} {value}"), describe(key)];
-            Checked::new(INVARIANT, draw.script("restamp", &lines), move |mut received| {
-                let [unwritten, _, written] = received.replies else {
-                    return Err("replies are missing".to_owned());
-                };
-                require(field(first(written)?, "version")? == &Reply::Nil, "its own write has a version")?;
-                observe(&mut received, 1 - at, first(unwritten)?)
-            })
+            let [unwritten, _, written] =
+                exactly(client.call(INVARIANT, client.script("restamp", &lines)).await?)?;
+            require(field(first(&written)?, "version")? == &Reply::Nil, "its own write has a version")?;
+            observe(client, 1 - at, first(&unwritten)?)?;
         }
-    }]
+    }
+    Ok(())
 }
 
 fn first(reply: &Reply) -> Result<&Reply, String> {
@@ -71,7 +74,7 @@ fn field<'a>(item: &'a Reply, name: &'static str) -> Result<&'a Reply, String> {
     found.ok_or_else(|| format!("{name} is missing in {item:?}"))
 }
 
-fn observe(received: &mut Received<'_>, at: usize, item: &Reply) -> Result<(), String> {
+fn observe(client: &Transactor, at: usize, item: &Reply) -> Result<(), String> {
     if *item == Reply::Nil {
         return Ok(());
     }
@@ -79,8 +82,8 @@ fn observe(received: &mut Received<'_>, at: usize, item: &Reply) -> Result<(), S
         return Err("a key that the request has not written lacks its version".to_owned());
     };
     let time = Timestamp(String::from_utf8_lossy(version).parse().map_err(|_| "a version is invalid")?);
-    require(time <= received.as_of, format!("a version is later than the reply, {}", received.as_of))?;
-    let known = &mut received.ledger.stamps.0[at];
+    require(time <= client.as_of(), format!("a version is later than the reply, {}", client.as_of()))?;
+    let known = &mut client.ledger().stamps.0[at];
     let clash = known.iter().find(|(other, its_version)| (*other == value) != (*its_version == version));
     require(clash.is_none(), format!("an earlier reply has shown the value and version {clash:?}"))?;
     known.insert(value.clone(), version.clone());

@@ -4,9 +4,11 @@
 //! Their sum is the number of plain increments. A script reads and then overwrites both, so it
 //! loses an increment that passes its locks.
 
-use super::requests::{Checked, Draw, Received, for_each, number, require};
-use super::{Ledger, State};
+use super::checks::{Stop, number, require};
+use super::client::Transactor;
+use super::{State, for_each};
 use crate::clients::call::Call;
+use crate::clients::client::CallError;
 use crate::workload::lua::{script, work};
 use group::limits::MAX_UNCONFIRMED_UNITS;
 use proto::values::reply::Reply;
@@ -26,46 +28,50 @@ pub(super) struct Tally {
     committed: i64,
 }
 
-pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
-    vec![match draw.random.below(8) {
-        0..3 if draw.has_weak_writes => {
-            let level = *draw.random.pick(&["causal", "eventual"]);
-            increment(draw, level)
+pub(super) async fn act(client: &mut Transactor) -> Result<(), Stop> {
+    let kind = client.random().below(8);
+    match kind {
+        0..3 if client.all.has_weak_writes => {
+            let level = *client.random().pick(&["causal", "eventual"]);
+            increment(client, level).await
         }
-        0..4 => increment(draw, "linearizable"),
-        4 => transfer_by_script(draw, false),
-        5 => transfer_by_heavy_script(draw),
-        6 => transfer_by_transaction(draw),
-        _ => read_both(draw),
-    }]
+        0..4 => increment(client, "linearizable").await,
+        4 => transfer_by_script(client, false).await,
+        5 => transfer_by_heavy_script(client).await,
+        6 => transfer_by_transaction(client).await,
+        _ => read_both(client).await,
+    }
 }
 
-pub(super) fn increment(draw: &mut Draw<'_>, level: &'static str) -> Checked {
-    draw.ledger.tally.possible += 1;
-    let call = Call::new(format!("INCR@{level} {}", draw.random.pick(&TALLIES)));
-    let check = move |received: Received<'_>| {
-        received.ledger.tally.acknowledged += 1;
-        received.ledger.tally.committed += i64::from(level == "linearizable");
-        number(&received.replies[0]).map(drop)
-    };
-    Checked::new(INVARIANT, call, check).on_rejection(|ledger| ledger.tally.possible -= 1)
+pub(super) async fn increment(client: &mut Transactor, level: &str) -> Result<(), Stop> {
+    let key = *client.random().pick(&TALLIES);
+    client.ledger().tally.possible += 1;
+    let result = client.call(INVARIANT, Call::new(format!("INCR@{level} {key}"))).await;
+    let tally = &mut client.ledger().tally;
+    if result == Err(CallError::Rejected) {
+        tally.possible -= 1;
+    }
+    number(&result?[0])?;
+    tally.acknowledged += 1;
+    tally.committed += i64::from(level == "linearizable");
+    Ok(())
 }
 
 /// `is_long`: the script ends its batch.
-pub(super) fn transfer_by_script(draw: &mut Draw<'_>, is_long: bool) -> Checked {
+pub(super) async fn transfer_by_script(client: &mut Transactor, is_long: bool) -> Result<(), Stop> {
     let mut lines = for_each("GET", &TALLIES);
     lines.extend([format!("SET {} $0-1", TALLIES[0]), format!("SET {} $1+1", TALLIES[1])]);
     let call = if is_long {
         script("transfer", 2, &[lines, vec![work(MAX_BATCH_SCRIPT_UNITS)]].concat())
     } else {
-        draw.script("transfer", &lines)
+        client.script("transfer", &lines)
     };
-    with_sum(draw.ledger, call)
+    read_sum(client, call).await
 }
 
 /// The sequencer stops its first run between the reads and the writes. Each write depends on a
 /// read, so shipped calls need several round trips.
-fn transfer_by_heavy_script(draw: &mut Draw<'_>) -> Checked {
+async fn transfer_by_heavy_script(client: &mut Transactor) -> Result<(), Stop> {
     let mut lines = for_each("GET", &TALLIES);
     let [from, to] = TALLIES;
     lines.extend([
@@ -73,26 +79,29 @@ fn transfer_by_heavy_script(draw: &mut Draw<'_>) -> Checked {
         format!("GETSET {from} $0-1"),
         format!("GETSET {to} $1+1"),
     ]);
-    let call = draw.script("heavy", &lines);
-    with_sum(draw.ledger, call)
+    let call = client.script("heavy", &lines);
+    read_sum(client, call).await
 }
 
-pub(super) fn transfer_by_transaction(draw: &mut Draw<'_>) -> Checked {
-    with_sum(draw.ledger, Call::multi(&[format!("INCR {}", TALLIES[0]), format!("DECR {}", TALLIES[1])]))
+pub(super) async fn transfer_by_transaction(client: &mut Transactor) -> Result<(), Stop> {
+    read_sum(client, Call::multi(&[format!("INCR {}", TALLIES[0]), format!("DECR {}", TALLIES[1])])).await
 }
 
-pub(super) fn read_both(draw: &mut Draw<'_>) -> Checked {
-    with_sum(draw.ledger, Call::new(format!("MGET {}", TALLIES.join(" "))))
+pub(super) async fn read_both(client: &mut Transactor) -> Result<(), Stop> {
+    read_sum(client, Call::new(format!("MGET {}", TALLIES.join(" ")))).await
 }
 
-pub(super) fn read_one(draw: &mut Draw<'_>) -> Checked {
-    Checked::plain(Call::new(format!("GET@{} {}", draw.strong_level(), draw.random.pick(&TALLIES))))
+pub(super) async fn read_one(client: &mut Transactor) -> Result<(), Stop> {
+    let level = client.strong_level();
+    let key = *client.random().pick(&TALLIES);
+    client.execute(Call::new(format!("GET@{level} {key}"))).await
 }
 
-/// A linearizable request whose first two replies are the numbers.
-fn with_sum(ledger: &Ledger, call: Call) -> Checked {
-    let least = ledger.tally.committed;
-    Checked::new(INVARIANT, call, move |received| received.ledger.tally.check_sum(received.replies, least))
+/// Sends a linearizable request whose first two replies are the numbers.
+async fn read_sum(client: &mut Transactor, call: Call) -> Result<(), Stop> {
+    let least = client.ledger().tally.committed;
+    let replies = client.call(INVARIANT, call).await?;
+    Ok(client.ledger().tally.check_sum(&replies, least)?)
 }
 
 impl Tally {
