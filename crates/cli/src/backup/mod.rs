@@ -1,20 +1,20 @@
 //! `backup` and `restore`: write a point-in-time snapshot of a running cluster to a directory or
 //! bucket, and create a new cluster from it.
 //!
-//! * `server::backup` fetches and reads the files, and a `repository` (`local` or `bucket`) writes
-//!   and removes whole backups. `archive` adds the entries between such snapshots.
+//! * `server::backup` fetches and reads the files. A `repository` finds and removes whole backups,
+//!   and a `new_backup` writes one. `archive` adds the entries between such snapshots.
 //! * `sources` lists what the `store` of a location can restore. `restore` makes a `choice` among
 //!   them, and compares it with its `predecessors`. `listing` describes and verifies them, and
 //!   `rdb_export` converts one for Redis, and `line_export` to JSON lines.
 
 mod archive;
-mod bucket;
 mod choice;
 mod fault;
 pub(crate) mod line_export;
 mod listing;
 mod local;
 mod location;
+mod new_backup;
 mod predecessors;
 mod prefetch;
 pub(crate) mod rdb_export;
@@ -38,10 +38,11 @@ use console::terminal::output;
 use console::terminal::progress::{Progress, keys};
 use console::terminal::time;
 use fault::Fault;
+use new_backup::{NewBackup, Reuse};
 use proto::hlc::Timestamp;
 use proto::status::Status;
 use quartet_client::Reply;
-use repository::{Repository, Reuse};
+use repository::Repository;
 use server::backup::ShardFile;
 use server::backup::member::Link;
 use server::backup::source::{Place, Source, SourceError};
@@ -63,7 +64,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     } else if *list {
         return listing::list(location);
     }
-    let mut repository = repository::open(location)?;
+    let repository = Repository::open(store::open(location)?)?;
     let earlier = repository.names()?;
     let mut source = snapshot(access)?;
     let mut manifest = source.manifest();
@@ -73,8 +74,8 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
         let why = failure.message.unwrap_or_default();
         output::eprint(format_args!("warning: cannot remove the files of an interrupted backup: {why}"));
     }
-    let base = repository::newest_of(&mut *repository, earlier, &manifest.cluster);
-    let dir = repository.begin(&name)?;
+    let base = repository.newest_of(earlier, &manifest.cluster);
+    let mut backup = repository.begin(&name)?;
     let mut limiter = RateLimiter::new(*rate);
     let mut progress = Progress::new(false);
     let mut unchanged = 0;
@@ -85,19 +86,19 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
             Some((name, base.shards.iter().find(same)?))
         });
         let file = match known {
-            Some((from, file)) if reused(&mut *repository, from, file, &mut progress) => {
+            Some((from, file)) if reused(&mut backup, from, file, &mut progress) => {
                 unchanged += 1;
                 file.clone()
             }
             _ => {
                 let (file, _) = source
-                    .fetch(shard.shard, Place::Named(&dir), |bytes| {
+                    .fetch(shard.shard, Place::Named(backup.workspace()), |bytes| {
                         limiter.sent(bytes);
                         let done = manifest.shards.len();
                         progress.show(format_args!("{done} of {count} shards, {} MiB", limiter.bytes >> 20));
                     })
                     .map_err(source_failure)?;
-                repository.take(&file)?;
+                backup.take(&file)?;
                 file
             }
         };
@@ -110,9 +111,9 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
             format!("the backup could not be restored, so it was not completed: {why}"),
         )
     })?;
-    let made = repository.complete(&manifest)?;
+    let made = backup.complete(&manifest)?;
     report_done(access, at);
-    let pruned = keep.map(|keep| repository::prune(&mut *repository, &name, &manifest.cluster, keep.get()));
+    let pruned = keep.map(|keep| repository.prune(&name, &manifest.cluster, keep.get()));
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
     progress.eprint(format_args!(
         "{} as of {}; {unchanged} of {count} shards unchanged since the previous backup",
@@ -185,8 +186,8 @@ fn report_done(access: &Access, at: Timestamp) {
 }
 
 /// Reuses a file of an earlier backup if it is intact, and warns if it is damaged.
-fn reused(repository: &mut dyn Repository, from: &str, file: &ShardFile, progress: &mut Progress) -> bool {
-    let reuse = repository.reuse(from, file);
+fn reused(backup: &mut NewBackup, from: &str, file: &ShardFile, progress: &mut Progress) -> bool {
+    let reuse = backup.reuse(from, file);
     if let Reuse::Damaged(why) = &reuse {
         progress.eprint(format_args!(
             "warning: {from}/{} is damaged ({why}); the new backup reads shard {} from the cluster instead",

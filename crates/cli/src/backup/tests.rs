@@ -1,16 +1,17 @@
 //! Directories and buckets give the same guarantees: reused files are intact, `--keep` affects only
 //! one cluster, and concurrent backups do not interfere.
 
-use super::bucket::Bucket;
-use super::local::LocalRepository;
-use super::repository::{Repository, Reuse, name_of, newest_of, prune};
+use super::new_backup::{NewBackup, Reuse};
+use super::repository::{Repository, name_of};
 use super::s3::mock::{Fault, MODIFIED_MS, Mock};
 use super::sources::{Sources, Wanted};
+use super::store::memory::MemoryStore;
 use super::store::{self, BucketStore, Entry, Store};
 use super::stored_backup::StoredBackups;
 use console::terminal::exit::Failure;
 use proto::hlc::Timestamp;
 use server::backup::{self, Files, MANIFEST, Manifest};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
@@ -37,22 +38,28 @@ fn name(hour: u64) -> String {
 enum Location {
     Local(TempDir),
     Bucket(Mock),
+    Memory(Arc<MemoryStore>),
 }
 
-fn locations() -> [Location; 2] {
-    [Location::Local(tempfile::tempdir().unwrap()), Location::Bucket(Mock::start())]
+fn locations() -> [Location; 3] {
+    [
+        Location::Local(tempfile::tempdir().unwrap()),
+        Location::Bucket(Mock::start()),
+        Location::Memory(Arc::default()),
+    ]
 }
 
-fn bucket(mock: &Mock) -> Bucket {
+fn bucket(mock: &Mock) -> Repository {
     // Several parts for each file.
-    Bucket::new(mock.store(manifest("").shards[0].bytes / 2), "bucket", "shop").unwrap()
+    let s3 = mock.store(manifest("").shards[0].bytes / 2);
+    Repository::open(Arc::new(BucketStore::new(s3, "bucket", "shop"))).unwrap()
 }
 
 impl Location {
-    fn open(&self) -> Box<dyn Repository> {
+    fn open(&self) -> Repository {
         match self {
-            Location::Local(dir) => Box::new(LocalRepository::open(dir.path()).unwrap()),
-            Location::Bucket(mock) => Box::new(bucket(mock)),
+            Location::Bucket(mock) => bucket(mock),
+            _ => Repository::open(self.store()).unwrap(),
         }
     }
 
@@ -67,6 +74,9 @@ impl Location {
             Location::Bucket(mock) => {
                 change(mock.state().objects.get_mut(&format!("shop/{backup}/{file}")).unwrap())
             }
+            Location::Memory(store) => {
+                change(store.state().files.get_mut(&format!("{backup}/{file}")).unwrap())
+            }
         }
     }
 
@@ -74,6 +84,7 @@ impl Location {
         match self {
             Location::Local(dir) => store::open(dir.path()).unwrap(),
             Location::Bucket(mock) => Arc::new(BucketStore::new(mock.store(u64::MAX), "bucket", "shop")),
+            Location::Memory(store) => store.clone(),
         }
     }
 
@@ -84,21 +95,20 @@ impl Location {
     }
 
     fn make(&self, hour: u64, cluster: &str) {
-        let mut repository = self.open();
-        fill(&mut *repository, hour).unwrap();
-        repository.complete(&manifest(cluster)).unwrap();
+        fill(&self.open(), hour).unwrap().complete(&manifest(cluster)).unwrap();
     }
 }
 
 /// Begins a backup and stores its files.
-fn fill(repository: &mut dyn Repository, hour: u64) -> Result<(), Failure> {
-    let dir = repository.begin(&name(hour))?;
-    manifest("").shards.iter().try_for_each(|file| {
+fn fill(repository: &Repository, hour: u64) -> Result<NewBackup, Failure> {
+    let backup = repository.begin(&name(hour))?;
+    for file in &manifest("").shards {
         let content = std::fs::read(stored().join(file.name())).unwrap();
-        let mut copy = server::private::create_file(&dir.join(file.name())).unwrap();
+        let mut copy = server::private::create_file(&backup.workspace().join(file.name())).unwrap();
         std::io::Write::write_all(&mut copy, &content).unwrap();
-        repository.take(file)
-    })
+        backup.take(file)?;
+    }
+    Ok(backup)
 }
 
 #[test]
@@ -110,14 +120,58 @@ fn a_damaged_file_is_not_reused() {
             location.make(1, "a");
             let files = manifest("a").shards;
             location.change(&name(1), &files[0].name(), damage);
-            let mut repository = location.open();
-            let dir = repository.begin(&name(2)).unwrap();
-            assert!(matches!(repository.reuse(&name(1), &files[0]), Reuse::Damaged(_)));
-            assert!(!dir.join(files[0].name()).exists());
-            assert_eq!(repository.reuse(&name(0), &files[1]), Reuse::Unavailable);
-            assert_eq!(repository.reuse(&name(1), &files[1]), Reuse::Done);
+            let mut backup = location.open().begin(&name(2)).unwrap();
+            assert!(matches!(backup.reuse(&name(1), &files[0]), Reuse::Damaged(_)));
+            assert!(!backup.workspace().join(files[0].name()).exists());
+            assert_eq!(location.store().read(&format!("{}/{}", name(2), files[0].name())), Ok(None));
+            assert_eq!(backup.reuse(&name(0), &files[1]), Reuse::Unavailable);
+            assert_eq!(backup.reuse(&name(1), &files[1]), Reuse::Done);
         }
     }
+}
+
+#[test]
+fn a_private_local_file_is_linked_and_another_one_is_copied() {
+    let location = Location::Local(tempfile::tempdir().unwrap());
+    location.make(1, "a");
+    let files = manifest("a").shards;
+    let path = |hour, file: usize| location.store().place(&format!("{}/{}", name(hour), files[file].name()));
+    std::fs::set_permissions(path(1, 1), PermissionsExt::from_mode(0o644)).unwrap();
+    let mut backup = location.open().begin(&name(2)).unwrap();
+    for file in &files {
+        assert_eq!(backup.reuse(&name(1), file), Reuse::Done);
+    }
+    backup.complete(&manifest("a")).unwrap();
+    let found = [0, 1].map(|file| std::fs::metadata(path(2, file)).unwrap());
+    assert_eq!(found.map(|file| (file.nlink(), file.mode() & 0o777)), [(2, 0o600), (1, 0o600)]);
+    let names = location.store().children(&format!("{}/", name(2))).unwrap();
+    assert_eq!(names, [MANIFEST.to_owned(), files[0].name(), files[1].name()]);
+}
+
+#[test]
+fn a_backup_that_has_lost_a_file_is_not_completed() {
+    for location in locations() {
+        let backup = fill(&location.open(), 1).unwrap();
+        let store = location.store();
+        let dir = store.children("").unwrap().remove(0);
+        store.remove(&format!("{dir}/{}", manifest("a").shards[0].name())).unwrap();
+        assert!(backup.complete(&manifest("a")).unwrap_err().message.unwrap().contains("removed or changed"));
+        assert!(location.open().names().unwrap().is_empty());
+    }
+}
+
+#[test]
+fn a_manifest_that_the_store_keeps_damaging_is_removed() {
+    let mock = Mock::start();
+    mock.inject(|request| {
+        if request.method == "PUT" && request.key.ends_with(MANIFEST) {
+            request.headers.remove("content-md5");
+            request.body[0] ^= 1;
+        }
+        None
+    });
+    assert!(fill(&bucket(&mock), 1).unwrap().complete(&manifest("a")).is_err());
+    assert!(bucket(&mock).names().unwrap().is_empty());
 }
 
 #[test]
@@ -138,13 +192,13 @@ fn keep_counts_and_removes_only_readable_backups_of_the_same_cluster() {
             location.make(hour, cluster);
         }
         location.change(&name(3), MANIFEST, Vec::clear);
-        let mut repository = location.open();
-        assert_eq!(prune(&mut *repository, &name(6), "new", 2).unwrap(), 3);
+        let repository = location.open();
+        assert_eq!(repository.prune(&name(6), "new", 2).unwrap(), 3);
         let names = repository.names().unwrap();
         assert_eq!(names, [1, 2, 3, 5, 6].map(name));
-        assert_eq!(newest_of(&mut *repository, names, "old").unwrap().0, name(2));
+        assert_eq!(repository.newest_of(names, "old").unwrap().0, name(2));
         // A slow backup that finishes after a later one does not remove itself.
-        prune(&mut *repository, &name(5), "new", 1).unwrap();
+        repository.prune(&name(5), "new", 1).unwrap();
         assert_eq!(repository.names().unwrap(), [1, 2, 3, 5, 6].map(name));
     }
 }
@@ -152,8 +206,7 @@ fn keep_counts_and_removes_only_readable_backups_of_the_same_cluster() {
 #[test]
 fn a_second_backup_leaves_a_running_one_alone() {
     for location in locations() {
-        let mut first = location.open();
-        fill(&mut *first, 0).unwrap();
+        let first = fill(&location.open(), 0).unwrap();
         location.open().remove_abandoned(time(23)).unwrap();
         first.complete(&manifest("a")).unwrap();
         assert!(location.newest_verifies());
@@ -171,7 +224,8 @@ fn an_interrupted_backup_is_removed_from_a_directory() {
     let without_lock = make(".unfinished");
     let foreign = make(".unfinished-notes");
     std::fs::write(killed.join("lock"), "").unwrap();
-    let clean = || LocalRepository::open(dir.path()).unwrap().remove_abandoned(time(2)).unwrap();
+    let repository = Repository::open(store::open(dir.path()).unwrap()).unwrap();
+    let clean = || repository.remove_abandoned(time(2)).unwrap();
     clean();
     assert!(!killed.exists() && without_lock.exists());
     for path in [&without_lock, &foreign] {
@@ -184,11 +238,9 @@ fn an_interrupted_backup_is_removed_from_a_directory() {
 #[test]
 fn an_interrupted_backup_is_removed_from_a_bucket_after_a_day() {
     let mock = Mock::start();
-    let mut complete = bucket(&mock);
-    fill(&mut complete, 0).unwrap();
-    complete.complete(&manifest("a")).unwrap();
+    fill(&bucket(&mock), 0).unwrap().complete(&manifest("a")).unwrap();
     let before = mock.state().objects.clone();
-    fill(&mut bucket(&mock), 1).unwrap();
+    fill(&bucket(&mock), 1).unwrap();
     bucket(&mock).remove_abandoned(time(25)).unwrap();
     assert_eq!(mock.state().objects, before);
 }
@@ -205,8 +257,7 @@ fn uploads_damaged_by_a_store_that_ignores_checksums_are_detected() {
             }
             None
         });
-        let mut repository = bucket(&mock);
-        let made = fill(&mut repository, 1).and_then(|()| repository.complete(&manifest("a")));
+        let made = fill(&bucket(&mock), 1).and_then(|backup| backup.complete(&manifest("a")));
         assert_eq!(made.is_ok(), succeeds, "{made:?}");
         assert!(!succeeds || Location::Bucket(mock).newest_verifies());
     }

@@ -6,7 +6,8 @@ use super::host::Process;
 use super::log_reader::LogReader;
 use super::retention::MIN_KEEP_FOR;
 use crate::arguments::Backup;
-use crate::backup::{rejected, repository, store};
+use crate::backup::repository::Repository;
+use crate::backup::{rejected, store};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::{output, time};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
@@ -34,15 +35,15 @@ pub(in crate::backup) fn follow(arguments: &Backup) -> Result<Exit, Failure> {
         signal_hook::flag::register(signal, has_ignored.clone()).map_err(rejected)?;
     }
     // A wrong location or address fails now, instead of being taken for an outage.
-    repository::open(location)?.names()?;
+    let store = store::open(location)?;
+    Repository::open(store.clone())?.names()?;
     let is_stopping = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
         signal_hook::flag::register(signal, is_stopping.clone()).map_err(rejected)?;
     }
     let reader = LogReader::connect(access, *rate)?;
     output::eprint(format_args!("archiving cluster {} to {}", reader.id(), location.display()));
-    let mut archiver =
-        Archiver::new(Arc::new(Process(Instant::now())), store::open(location)?, reader, *keep_for)?;
+    let mut archiver = Archiver::new(Arc::new(Process(Instant::now())), store, reader, *keep_for)?;
     while !is_stopping.load(Ordering::Relaxed) {
         if has_ignored.swap(false, Ordering::Relaxed) {
             output::eprint(format_args!("ignoring a signal; use SIGTERM to stop the archiver"));

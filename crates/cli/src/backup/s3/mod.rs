@@ -34,6 +34,8 @@ use transport::{Error, Transport, element, header, xml};
 
 /// Larger files are uploaded in parts of this size, one of which is in memory.
 const PART_BYTES: u64 = 16 * 1024 * 1024;
+/// The limit for an object that is read into memory. It is far above the largest one of an archive.
+const MAX_READ_BYTES: u64 = 4 * 1024 * 1024 * 1024;
 /// The size of one read of a download.
 const PIECE_BYTES: usize = 256 * 1024;
 /// The maximum number of parts that S3 accepts for one object.
@@ -178,9 +180,9 @@ impl Store {
         }
     }
 
-    /// The content of a small object, if there is one.
+    /// The content of an object, if there is one.
     pub(super) fn get(&self, key: &str) -> Result<Option<Vec<u8>>, Failure> {
-        found(self.signed(|it| self.transport.send(self.bucket.get_object(it, key), &[], transport::bytes)))
+        self.download(key, MAX_READ_BYTES, || Ok(Vec::new()))
     }
 
     /// Copies up to `max_bytes` of an object, if there is one. Each attempt opens its target again.

@@ -1,18 +1,17 @@
 //! The files below a prefix in an S3 bucket. An upload is read back unless the store has confirmed
 //! its checksum.
 
-use super::{Entry, Fetched, Store};
+use super::{BackupDir, Entry, Fetched, Store};
 use crate::backup::fault::{Fault, Kind};
 use crate::backup::s3::{self, Upload};
 use console::terminal::exit::Failure;
-use server::backup::checksum;
+use server::backup::{MANIFEST, checksum, is_name};
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::Path;
 
 /// Upload attempts for a file that fails verification.
 const MAX_UPLOAD_ATTEMPTS: usize = 3;
-/// The limit for a file that is read into memory. It is far above the largest object of an archive.
-const MAX_READ_BYTES: u64 = 4 * 1024 * 1024 * 1024;
 
 pub(in crate::backup) struct BucketStore {
     s3: s3::Store,
@@ -46,6 +45,8 @@ impl BucketStore {
                 return Ok(());
             }
         }
+        // A damaged manifest would make its backup look complete.
+        let _best_effort = self.remove(name);
         let why = format!("the object store did not store {} correctly; check the store", self.place(name));
         Err(Fault::new(Kind::Outage, why))
     }
@@ -96,8 +97,32 @@ impl Store for BucketStore {
         listed.map_err(classified)
     }
 
+    /// One listing finds all their files, and ends before the archive.
+    fn backup_dirs(&self) -> Result<Vec<BackupDir>, Fault> {
+        let mut dirs = BTreeMap::new();
+        let listed = self.s3.list(&self.prefix, |object| {
+            let name = object.key.strip_prefix(&self.prefix).unwrap_or_default();
+            if let Some((name, file)) = name.split_once('/')
+                && is_name(name)
+            {
+                let empty = BackupDir { name: name.to_owned(), has_manifest: false, written: None };
+                let dir = dirs.entry(name.to_owned()).or_insert(empty);
+                dir.has_manifest |= file == MANIFEST;
+                dir.written = dir.written.max(object.modified);
+            }
+            // The names of backups begin with a digit, and an archive after them may be very long.
+            if name.starts_with(|first| first > '9') {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        });
+        listed.map_err(classified)?;
+        Ok(dirs.into_values().collect())
+    }
+
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault> {
-        self.s3.download(&self.key(name), MAX_READ_BYTES, || Ok(Vec::new())).map_err(classified)
+        self.s3.get(&self.key(name)).map_err(classified)
     }
 
     fn fetch(&self, name: &str, max_bytes: u64) -> Result<Option<Fetched>, Fault> {
@@ -117,14 +142,38 @@ impl Store for BucketStore {
 
     fn put_file(&self, name: &str, from: &Path) -> Result<(), Fault> {
         let sum = |path: &Path| checksum(path).map_err(|error| Fault::of_file(path, &error));
-        let is_stored = || match self.fetch(name, u64::MAX)? {
-            Some(stored) => Ok(sum(&stored.path)? == sum(from)?),
-            None => Ok(false),
+        let is_stored = || {
+            let (sent, bytes) = sum(from)?;
+            // One more byte shows a file that is too long.
+            match self.fetch(name, bytes + 1)? {
+                Some(stored) => Ok(sum(&stored.path)? == (sent, bytes)),
+                None => Ok(false),
+            }
         };
         self.put_verified(name, |key| self.s3.upload(key, from), is_stored)
     }
 
+    fn copy(&self, from: &str, to: &str) -> Result<(), Fault> {
+        self.s3.copy(&self.key(from), &self.key(to)).map_err(classified)
+    }
+
     fn remove(&self, name: &str) -> Result<(), Fault> {
         self.s3.delete(&self.key(name)).map_err(classified)
+    }
+
+    fn remove_dir(&self, dir: &str) -> Result<(), Fault> {
+        let prefix = self.key(dir);
+        let mut keys = Vec::new();
+        let listed = self.s3.list(&prefix, |object| {
+            if object.key.starts_with(&prefix) {
+                keys.push(object.key);
+            }
+            ControlFlow::Continue(())
+        });
+        listed.map_err(classified)?;
+        for key in keys {
+            self.s3.delete(&key).map_err(classified)?;
+        }
+        Ok(())
     }
 }

@@ -6,6 +6,7 @@ use crate::backup::fault::Fault;
 use server::private;
 use std::fs::{DirEntry, File, Metadata};
 use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 pub(super) struct DirectoryStore {
@@ -52,6 +53,19 @@ fn write_durably(mut content: impl Read, unfinished: &Path, to: &Path) -> io::Re
     File::open(dir)?.sync_all()
 }
 
+/// A link would share the mode of a file that others may read, so such a file is copied, unless the
+/// file system ignores modes.
+fn link_or_copy(old: &Path, new: &Path) -> io::Result<()> {
+    let is_private = |path: &Path| std::fs::metadata(path).map(|found| found.mode() & 0o077 == 0);
+    if (is_private(old)? || !is_private(new.parent().unwrap_or(new))?) && std::fs::hard_link(old, new).is_ok()
+    {
+        return Ok(());
+    }
+    let mut copy = private::create_file(new)?;
+    io::copy(&mut File::open(old)?, &mut copy)?;
+    copy.sync_all()
+}
+
 /// Removes a file, and its directory if that is empty then.
 fn remove_with_directory(path: &Path) -> io::Result<()> {
     let removed = std::fs::remove_file(path);
@@ -65,8 +79,8 @@ impl Store for DirectoryStore {
         if name.is_empty() { self.root.clone() } else { self.root.join(name) }.display().to_string()
     }
 
-    fn is_local(&self) -> bool {
-        true
+    fn local_path(&self) -> Option<&Path> {
+        Some(&self.root)
     }
 
     fn entries(&self, dir: &str) -> Result<Vec<Entry>, Fault> {
@@ -100,8 +114,22 @@ impl Store for DirectoryStore {
         self.write(name, File::open(from).map_err(|error| Fault::of_file(from, &error))?)
     }
 
+    fn copy(&self, from: &str, to: &str) -> Result<(), Fault> {
+        let path = self.root.join(to);
+        link_or_copy(&self.root.join(from), &path).map_err(|error| {
+            let _may_not_exist = std::fs::remove_file(&path);
+            Fault::of_file(&path, &error)
+        })
+    }
+
     fn remove(&self, name: &str) -> Result<(), Fault> {
         let path = self.root.join(name);
         found(&path, remove_with_directory(&path)).map(drop)
+    }
+
+    fn remove_dir(&self, dir: &str) -> Result<(), Fault> {
+        // With the slash, a symbolic link would be followed.
+        let path = self.root.join(dir.trim_end_matches('/'));
+        found(&path, std::fs::remove_dir_all(&path)).map(drop)
     }
 }

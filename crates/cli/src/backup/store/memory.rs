@@ -82,6 +82,17 @@ impl Store for MemoryStore {
         self.put(name, &std::fs::read(from).unwrap())
     }
 
+    fn copy(&self, from: &str, to: &str) -> Result<(), Fault> {
+        let content =
+            self.read(from)?.ok_or_else(|| Fault::new(Kind::Rejection, format!("{from} is missing")))?;
+        self.put(to, &content)
+    }
+
+    fn remove_dir(&self, dir: &str) -> Result<(), Fault> {
+        self.request(|state| state.write_fault)?.files.retain(|name, _| !name.starts_with(dir));
+        Ok(())
+    }
+
     fn remove(&self, name: &str) -> Result<(), Fault> {
         let mut state = self.request(|state| state.write_fault)?;
         if state.locked.as_deref() == Some(name) {

@@ -3,7 +3,8 @@
 //! Files are named by their path below the location. The name of a directory is empty, or ends in a
 //! slash.
 //!
-//! Invariant: a file appears only when it is complete and durable, and is never changed.
+//! Invariant: a file appears only when it is complete and durable, and is never changed. Only the
+//! hidden directory of a running backup may have incomplete files.
 
 mod bucket;
 mod directory;
@@ -16,6 +17,7 @@ use super::fault::Fault;
 use super::location::Location;
 use super::s3;
 use console::terminal::exit::Failure;
+use server::backup::{MANIFEST, is_name};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
@@ -29,14 +31,27 @@ pub(super) struct Entry {
     pub(super) bytes: Option<u64>,
 }
 
+/// A directory at the top of a location that is named like a backup.
+pub(super) struct BackupDir {
+    pub(super) name: String,
+    pub(super) has_manifest: bool,
+    /// The time of its newest file, if the listing has it.
+    pub(super) written: Option<jiff::Timestamp>,
+}
+
 /// The files of a location, named by their path below it.
 pub(super) trait Store: Send + Sync {
     /// The path or URL of a file or directory, for messages.
     fn place(&self, name: &str) -> String;
 
+    /// The location, if it is a directory on this machine.
+    fn local_path(&self) -> Option<&Path> {
+        None
+    }
+
     /// Whether its directories can be renamed.
     fn is_local(&self) -> bool {
-        false
+        self.local_path().is_some()
     }
 
     /// The files and directories in a directory, sorted by name.
@@ -68,6 +83,16 @@ pub(super) trait Store: Send + Sync {
         Ok(())
     }
 
+    /// The directories of backups, oldest first. One that cannot be read has no manifest.
+    fn backup_dirs(&self) -> Result<Vec<BackupDir>, Fault> {
+        let mut dirs = Vec::new();
+        for name in self.children("")?.into_iter().filter(|name| is_name(name)) {
+            let has_manifest = matches!(self.fetch(&format!("{name}/{MANIFEST}"), 0), Ok(Some(_)));
+            dirs.push(BackupDir { name, has_manifest, written: None });
+        }
+        Ok(dirs)
+    }
+
     /// The content of a file; `None` if it is missing.
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault>;
 
@@ -80,8 +105,15 @@ pub(super) trait Store: Send + Sync {
     /// Stores a copy of a local file.
     fn put_file(&self, name: &str, from: &Path) -> Result<(), Fault>;
 
+    /// Gives the content of a stored file a second name, in the directory of a running backup. The
+    /// caller verifies the result.
+    fn copy(&self, from: &str, to: &str) -> Result<(), Fault>;
+
     /// Removes a file, if it exists.
     fn remove(&self, name: &str) -> Result<(), Fault>;
+
+    /// Removes a directory with all that it contains, if it exists.
+    fn remove_dir(&self, dir: &str) -> Result<(), Fault>;
 }
 
 /// A local file that has the name of the stored one.
