@@ -3,6 +3,10 @@
 //!
 //! Nested arrays, RESP3 and redirects are not implemented: every Quartet node serves every key, and
 //! Redis is measured without cluster mode.
+//!
+//! The decoder of `proto` would cost more CPU, above all because it copies every element of an
+//! array. With values of 100 bytes, encoding a request and parsing its reply would take 4% more
+//! instructions for `SET`, 5% more for `GET`, and 25% more for an `MGET` of 50 keys.
 
 use crate::session::{Outcome, ParsedReply};
 use std::collections::VecDeque;
