@@ -10,9 +10,9 @@
 mod archive;
 mod choice;
 mod fault;
+mod hidden_dir;
 pub(crate) mod line_export;
 mod listing;
-mod local;
 mod location;
 mod new_backup;
 mod predecessors;

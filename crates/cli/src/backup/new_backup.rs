@@ -6,7 +6,7 @@
 //! Invariant: a backup gets its manifest only when all its files are stored and verified.
 
 use super::fault::{Fault, Kind};
-use super::local::HiddenDir;
+use super::hidden_dir::HiddenDir;
 use super::store::{Entry, Store};
 use super::{failed, rejected, staging};
 use console::terminal::exit::Failure;

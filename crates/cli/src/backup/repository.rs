@@ -6,7 +6,7 @@
 //! incomplete backup there counts as running for a day after its last write.
 
 use super::fault::Fault;
-use super::local;
+use super::hidden_dir;
 use super::new_backup::NewBackup;
 use super::store::Store;
 use console::terminal::exit::Failure;
@@ -72,7 +72,7 @@ impl Repository {
     /// Removes the files of interrupted backups, but not those of running ones.
     pub(super) fn remove_abandoned(&self, now: Timestamp) -> Result<(), Failure> {
         if let Some(path) = self.store.local_path() {
-            return local::remove_abandoned(path);
+            return hidden_dir::remove_abandoned(path);
         }
         let cutoff_ms = now.wall_ms().saturating_sub(ABANDONED_AFTER_MS);
         let cutoff_name = name_of(Timestamp::from_wall_ms(cutoff_ms));
