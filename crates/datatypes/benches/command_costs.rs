@@ -115,8 +115,6 @@ fn measured(state: &mut ShardState, line: &str) {
 /// bytes.
 fn filled(size: usize) -> ShardState {
     let mut state = ShardState::new(slot_of(TAG.as_bytes()), 1);
-    state.record_births();
-    state.use_later_kinds();
     let mut fill = |start: &str, element: &dyn Fn(usize) -> String| {
         for first in (1..=size).step_by(100) {
             let elements: Vec<String> = (first..first + 100).map(element).collect();

@@ -256,7 +256,6 @@ mod tests {
     #[test]
     fn only_a_transaction_that_could_reach_a_limit_needs_a_trial() {
         let mut state = ShardState::sparse(Timestamp(1));
-        state.allow_large_values();
         for line in ["RPUSH list a b", "HSET hash f v", "SETRANGE long 70000000 x"] {
             crate::apply(&mut state, Timestamp(2), step(line).as_write().expect(line));
         }

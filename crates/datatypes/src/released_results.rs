@@ -66,7 +66,7 @@ fn argument(word: &str, random: &mut SeededRandom, step: usize) -> String {
 
 fn hash_of_results(templates: &Templates) -> u64 {
     let slot = slot_of(KEYS[0].as_bytes());
-    let mut state = ShardState::new(slot, 1);
+    let mut state = ShardState::new(slot, 1).with_rules(proto::peer::versions::Rules::Original);
     let mut random = SeededRandom::new(7);
     let mut hasher = Xxh3::new();
     for step in 0..STEPS {

@@ -25,14 +25,14 @@ pub struct ReplyLimits {
 }
 
 impl ReplyLimits {
-    const EARLIER: ReplyLimits = ReplyLimits {
+    const LEGACY: ReplyLimits = ReplyLimits {
         string: MAX_STRING_REPLY_BYTES,
         old_string: MAX_POPPED_BYTES,
         hash: MAX_COLLECTION_REPLY_BYTES,
         old_fields: MAX_POPPED_BYTES,
         dump: MAX_COPIED_BYTES,
     };
-    const LARGE: ReplyLimits = ReplyLimits {
+    const CURRENT: ReplyLimits = ReplyLimits {
         string: MAX_LARGE_VALUE_BYTES,
         old_string: MAX_LARGE_VALUE_BYTES,
         hash: MAX_LARGE_COMMAND_BYTES,
@@ -43,6 +43,6 @@ impl ReplyLimits {
     /// The limits of this state.
     #[inline]
     pub fn of(state: &ShardState) -> ReplyLimits {
-        if state.allows_large_values() { ReplyLimits::LARGE } else { ReplyLimits::EARLIER }
+        if state.has_legacy_value_limit() { ReplyLimits::LEGACY } else { ReplyLimits::CURRENT }
     }
 }

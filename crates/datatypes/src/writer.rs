@@ -3,9 +3,8 @@
 //!
 //! Where a method takes several events, the last one is the main event.
 //!
-//! `WATCH` detects a change by the key's version. In a *revised* state, versions follow what Redis
-//! counts as a modification. A shard's state is revised from its first quota on, so that the
-//! entries of peer protocol 13 keep their effect.
+//! `WATCH` detects a change by the key's version, so versions follow what Redis counts as a
+//! modification.
 
 use crate::report::{Event, Report, Role, Transfer};
 use bytes::Bytes;
@@ -36,10 +35,6 @@ impl<'a> Writer<'a> {
     /// The commit timestamp of the write.
     pub(crate) fn ts(&self) -> Timestamp {
         self.state.last()
-    }
-
-    fn is_revised(&self) -> bool {
-        self.state.records_births()
     }
 
     /// Reports an event that accompanies a change.
@@ -128,7 +123,7 @@ impl<'a> Writer<'a> {
         events: &[Event],
         change: impl FnOnce(&mut C) -> (R, E),
     ) -> R {
-        let is_revised = self.is_revised();
+        let is_legacy = self.has_legacy_versions();
         let mut change = Some(change);
         let mut change = |collection: &mut C| {
             let (result, edited) = change.take().expect("the key exists or not")(collection);
@@ -137,10 +132,10 @@ impl<'a> Writer<'a> {
         let edited = self.state.edit(key, self.state.last(), |value| {
             let (result, edited) = change(C::of_mut(value).expect("the caller checked the type"));
             let changed = edited != Edited::No;
-            ((result, changed), if is_revised { edited } else { changed.into() })
+            ((result, changed), if is_legacy { changed.into() } else { edited })
         });
         let Some((result, changed)) = edited else {
-            let mut collection = C::created(self.uses_later_kinds());
+            let mut collection = C::created(self.has_legacy_values());
             let (result, edited) = change(&mut collection);
             if edited != Edited::No {
                 self.put(key, Item::new(collection.into_value(), self.ts(), None), events);
@@ -170,7 +165,7 @@ impl<'a> Writer<'a> {
 
     /// Reports a write that leaves an existing key as it was, and that Redis counts as a change.
     pub(crate) fn touch(&mut self, key: &[u8], event: Event) {
-        if self.is_revised() {
+        if !self.has_legacy_versions() {
             self.state.edit(key, self.state.last(), |_| ((), true));
         }
         self.record(key, &[event]);
@@ -189,8 +184,8 @@ impl<'a> Writer<'a> {
         event: Event,
         change: impl FnOnce(&mut TextEditor) -> (R, bool),
     ) -> R {
-        let may_be_long = self.uses_later_kinds();
-        let is_revised = self.is_revised();
+        let may_be_long = !self.has_legacy_values();
+        let is_legacy = self.has_legacy_versions();
         let edit = |text: &mut Text| {
             let grows = text.view().len() < min_len;
             let mut editor = TextEditor::new(std::mem::take(text), min_len, may_be_long);
@@ -207,7 +202,7 @@ impl<'a> Writer<'a> {
         let edited = self.state.edit(key, self.state.last(), |value| {
             let Value::String(text) = value else { unreachable!("the caller checked the type") };
             let (result, is_changed) = edit(text);
-            ((result, is_changed), is_changed || !is_revised)
+            ((result, is_changed), is_changed || is_legacy)
         });
         let (result, is_changed) = edited.expect("the key exists");
         if is_changed {
@@ -220,7 +215,7 @@ impl<'a> Writer<'a> {
     pub(crate) fn pass_through(&mut self, key: &[u8], events: &[Event]) {
         self.record_stored(key, events);
         self.mention(key, Event::DEL);
-        if self.is_revised() {
+        if !self.has_legacy_versions() {
             self.report.add(key, Role::Transient);
         }
     }

@@ -218,7 +218,7 @@ mod tests {
     #[test]
     fn entries_stay_until_all_archivers_have_them_or_memory_is_short() {
         let mut buffer = ArchiveBuffer::default();
-        let mut machine = StateMachine::shard(Slot(0), 1);
+        let mut machine = StateMachine::before_log(Slot(0), 1);
         let lease = |archiver, index| ArchiveLease {
             archiver,
             received: [(SHARD, LogIndex(index))].into(),

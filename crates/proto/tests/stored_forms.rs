@@ -13,7 +13,8 @@ use proto::legacy::forms;
 use proto::legacy::two_phase::{Commit, Prepare, TransactionId};
 use proto::log::batch::{BatchCommit, BatchId, Effect, StagedChunk, StagedValue, SubBatch};
 use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction, Fingerprint, LogEntry};
-use proto::log::lifetime::{Details, Found, Lifetime, Supplied, ValueCopy};
+use proto::log::lifetime::{Details, Found, Lifetime, Renewal, Supplied, ValueCopy};
+use proto::log::tentative::Heard;
 use proto::log::tentative::{Dot, Dots, Operation, Origin, Watermark};
 use proto::log::upload::{UploadId, UploadStep};
 use proto::ops::{
@@ -23,6 +24,7 @@ use proto::ops::{
 };
 use proto::peer::eviction::Victims;
 use proto::peer::subscribers::Publication;
+use proto::peer::versions::Rules;
 use proto::request::outcome::{Certificate, Outcome};
 use proto::request::returned::{Return, ReturnReason, Series};
 use proto::request::session::{Session, TokenKey};
@@ -204,9 +206,13 @@ fn operation() -> Operation {
         dep_hlc: at(1_699_999_999_500),
         dots: [dot(3, 1)].into_iter().collect(),
         client: Some(ClientRequestId::new(b("me"), 8)),
-        details: None,
+        details: Details::default(),
+        heard: Heard::default(),
+        renewal: Renewal::None,
+        rules: Operation::RULES,
         write: Write::String(StringWrite::IncrBy { key: b("k"), delta: 1 }),
     }
+    .into_legacy(Rules::Original)
 }
 
 /// Writes that were added later, as command lines.
@@ -309,7 +315,7 @@ fn samples() -> Vec<(String, LogEntry)> {
         ("refused for memory", write(None, EntryAction::RejectOutOfMemory)),
         ("refused for disk", write(None, EntryAction::RejectDiskFull)),
         ("directory", LogEntry::Metadata { proposed, change: b("change") }),
-        ("tentative", LogEntry::Tentative { proposed, operation: operation() }),
+        ("tentative", LogEntry::Tentative { proposed, operation: Box::new(operation()) }),
         (
             "floor",
             LogEntry::GcFloor { proposed, gc_floor: at(1_699_999_990_000), watermarks: vec![watermark] },
@@ -410,7 +416,7 @@ fn samples() -> Vec<(String, LogEntry)> {
     all
 }
 
-/// Rejections, returns, and the reads that protocol 14 has revised.
+/// Rejections, returns, and the reads that have legacy forms.
 fn later_actions() -> Vec<(String, EntryAction)> {
     let mut all = vec![("rejected for a lock".to_owned(), EntryAction::RejectLocked)];
     let chunk = UploadStep::Chunk { number: 7, total_bytes: 900, offset: 300, bytes: b("chunk") };
@@ -511,25 +517,24 @@ fn writes_with_details(proposed: Timestamp) -> [(&'static str, LogEntry); 4] {
         later_writes: vec![parsed("PERSIST k")],
         reply: Some(Reply::Int(7)),
         copy: Some(Supplied::Value(Box::new(copy))),
-        heard: None,
-        renewal: None,
-    };
-    let heard = Details {
-        heard: Some(proto::log::tentative::Heard { time: at(4), is_live: true }),
-        ..Details::default()
     };
     let repeat = Details { is_repeat: true, copy: Some(Supplied::Nothing), ..Details::default() };
-    let parts = Details { renewal: Some(proto::log::lifetime::Renewal::Conditional), ..heard.clone() };
+    let heard = Heard { time: at(4), is_live: true };
+    let current = Operation {
+        details: Details::default(),
+        heard,
+        renewal: Renewal::Conditional,
+        rules: Operation::RULES,
+        ..operation()
+    };
+    let with = |details| Operation { details, ..operation() }.into_legacy(Rules::Quotas);
     [
-        ("tentative with details", full),
-        ("tentative repeat", repeat),
-        ("tentative that has heard", heard),
-        ("tentative with parts", parts),
+        ("tentative with details", with(full)),
+        ("tentative repeat", with(repeat)),
+        ("tentative that has heard", current.clone().into_legacy(Rules::MixedLevels)),
+        ("tentative with parts", current),
     ]
-    .map(|(name, details)| {
-        let operation = Operation { details: Some(Box::new(details)), ..operation() };
-        (name, LogEntry::Tentative { proposed, operation })
-    })
+    .map(|(name, operation)| (name, LogEntry::Tentative { proposed, operation: Box::new(operation) }))
 }
 
 fn hex(bytes: &[u8]) -> String {

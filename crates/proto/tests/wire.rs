@@ -89,8 +89,10 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
         let seen = Timestamp(b);
         let dep_hlc = Timestamp(d);
         let operation =
-            Operation { dot, predecessor: e, time, seen, held, dep_hlc, dots, client, details: None, write };
-        entries.push(LogEntry::Tentative { proposed, operation: operation.clone() });
+            Operation { seen, held, dep_hlc, dots, client, ..Operation::new(dot, e, time, write) };
+        let legacy = operation.clone().into_legacy(proto::peer::versions::Rules::Original);
+        entries.push(LogEntry::Tentative { proposed, operation: Box::new(legacy) });
+        entries.push(LogEntry::Tentative { proposed, operation: Box::new(operation.clone()) });
         messages.push(Message::ProposeTentative { group, operations: vec![operation.clone().into(); 2] });
         messages.push(Message::ReplicateTentative {
             group,
@@ -367,9 +369,9 @@ fn a_tentative_write_keeps_only_the_memory_of_its_record() {
         let LogEntry::Tentative { operation, .. } = entry else { continue };
         let frame = Bytes::from(postcard::to_vec(&operation).unwrap());
         let received: SharedOperation = Reader::sharing(&frame, &frame).take().unwrap();
-        for mut shared in [received, operation.clone().into()] {
+        for mut shared in [received, (*operation).clone().into()] {
             assert_eq!(shared.make_record(b"..")[2..], frame[..]);
-            assert!(frame.is_unique() && *shared == operation);
+            assert!(frame.is_unique() && *shared == *operation);
             shared.edit().predecessor += 1;
             let mut encoded = Vec::new();
             shared.put(&mut encoded);

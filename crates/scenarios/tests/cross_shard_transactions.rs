@@ -290,7 +290,7 @@ fn kept(core: &Core, key: &str, at: Timestamp) -> i64 {
     let Some(PointInTimeSnapshot::Kept(kept)) = core.point_in_time_of(place.shard, at) else {
         panic!("{key} is not kept")
     };
-    let mut machine = StateMachine::shard(place.first_slot, place.last_slot.0 - place.first_slot.0 + 1);
+    let mut machine = StateMachine::before_log(place.first_slot, place.last_slot.0 - place.first_slot.0 + 1);
     assert!(machine.restore(kept.content.slots.iter().cloned().collect(), &kept.content.tables));
     let item = machine.as_shard().and_then(|shard| shard.state().get(key.as_bytes()));
     match item.map(|item| item.value.to_value()) {

@@ -29,7 +29,7 @@ fn machine(core: &Core, shard: u32, at: Timestamp, planted: Planted) -> (StateMa
     };
     let CapturedState { at, content, .. } = &**kept;
     let count = place.last_slot.0 - place.first_slot.0 + 1;
-    let mut machine = StateMachine::shard(place.first_slot, count)
+    let mut machine = StateMachine::before_log(place.first_slot, count)
         .with_initial_members(place.replicas)
         .with_planted(planted);
     assert!(machine.restore(content.slots.iter().cloned().collect(), &content.tables));
@@ -103,7 +103,7 @@ fn trouble(planted: Planted) -> Option<String> {
 fn first_write_after_a_restore(planted: Planted) -> Verdict {
     let node = NodeId(1);
     let machine =
-        || StateMachine::shard(Slot(0), 16_384).with_initial_members(vec![node]).with_planted(planted);
+        || StateMachine::before_log(Slot(0), 16_384).with_initial_members(vec![node]).with_planted(planted);
     let write = |number: u64| {
         let key = bytes::Bytes::from_static(b"k");
         let operation = Operation::new(
@@ -112,7 +112,7 @@ fn first_write_after_a_restore(planted: Planted) -> Verdict {
             Timestamp(number),
             Write::String(StringWrite::IncrBy { key, delta: 1 }),
         );
-        postcard::to_vec(&LogEntry::Tentative { proposed: Timestamp(number), operation })
+        postcard::to_vec(&LogEntry::Tentative { proposed: Timestamp(number), operation: Box::new(operation) })
             .expect("in-memory operations cannot fail")
     };
     let mut old = machine();

@@ -8,6 +8,7 @@ use proto::commands::parse_in;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::SLOT_COUNT;
+use proto::peer::versions::Rules;
 use proto::peer::versions::Versions;
 use proto::request::command::{Command, Request};
 use proto::request::script::{Interpreter, Part, Program};
@@ -49,15 +50,15 @@ struct Leader {
 
 impl Leader {
     fn new(holds_expiry: bool) -> Leader {
-        let mut shard = ShardState::new(Slot(0), SLOT_COUNT);
+        let mut shard = ShardState::new(Slot(0), SLOT_COUNT).with_rules(Rules::Original);
         shard.hold_expiry(holds_expiry);
         for line in CONTENT {
             for database in [0, 1].into_iter().filter_map(Database::selected) {
                 let step = parse_in(database, &words(line)).expect(line).into_step().expect(line);
                 datatypes::apply(&mut shard, Timestamp::from_wall_ms(1_000), step.as_write().expect(line));
             }
-            // Only the first line writes as peer protocol 13 did.
-            shard.use_later_kinds();
+            // Only the first line leaves legacy values.
+            shard.set_rules(Rules::CURRENT);
         }
         shard.advance(Timestamp::from_wall_ms(1_500));
         Leader { shard, lua: Some(Box::new(LuaScripts::new(Default::default(), None))) }

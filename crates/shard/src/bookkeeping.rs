@@ -5,9 +5,6 @@
 //! (`origin_filters`), and those are shortened as needed. So bookkeeping never rejects a write, and
 //! only promises raise the gc floor.
 //!
-//! A shard's first quota also gives new values a time of birth. Until then it follows the rules of
-//! protocol 13, so that released logs keep their effect.
-//!
 //! Invariant: after every entry, each part is within its quota, except for the newest reply.
 
 use crate::ShardMachine;
@@ -17,6 +14,7 @@ use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::log::tentative::{Origin, Watermark};
 use proto::peer::quota::{FalseMatchRates, Quota};
+use proto::peer::versions::Rules;
 use serde::{Deserialize, Serialize};
 
 /// When the filters are full, the expired values keep this fraction of their quota.
@@ -76,32 +74,14 @@ impl ShardMachine {
     pub(super) fn set_quota(&mut self, quota: Quota, seed: u64, at: Timestamp) {
         match self.quota.replace(AppliedQuota { quota, since: at }) {
             None => {
-                self.state.record_births();
-                self.state.use_later_kinds();
-                if let Some(history) = &mut self.change_history {
-                    history.use_accounts();
-                }
                 self.filters = OriginFilters::new(seed);
+                self.adopt(Rules::Quotas);
                 self.follow_origins();
             }
             Some(old) if old.quota.filter_bytes < quota.filter_bytes => self.filters.start_over(),
             Some(_) => {}
         }
         self.dedup.ids.set_quota(quota, seed, at);
-    }
-
-    /// Applies a `LogEntry::Rules`. Only a shard with a quota can store what they need.
-    pub(super) fn set_rules(&mut self, version: u8) {
-        if self.quota.is_some() {
-            self.arbitration.set_rules(version, self.filters.seed(), self.state.last());
-            if version >= proto::peer::versions::Versions::LARGE_VALUES {
-                self.state.allow_large_values();
-            }
-            if version >= proto::peer::versions::Versions::EXACT_REPLIES {
-                self.state.use_exact_replies();
-                self.filters.begin_summary(self.arbitration.compacted());
-            }
-        }
     }
 
     /// Keeps the commit times of batches within their limit.
@@ -119,14 +99,14 @@ impl ShardMachine {
 
     /// Applies a `LogEntry::HintOrigins`.
     pub(super) fn set_hint_origins(&mut self, nodes: &[NodeId]) {
-        if self.arbitration.mixes_levels() {
+        if !self.arbitration.has_legacy_order() {
             self.filters.follow_hint_origins(nodes, self.arbitration.horizon());
         }
     }
 
     /// Call this after the list of origins has changed.
     pub(super) fn follow_origins(&mut self) {
-        if self.quota.is_some() {
+        if !self.has_legacy_bookkeeping() {
             self.filters.follow(&self.origins, self.arbitration.horizon());
             self.arbitration.expired_values.release(&self.filters);
         }
@@ -215,7 +195,8 @@ impl ShardMachine {
 #[cfg(debug_assertions)]
 impl ShardMachine {
     pub(super) fn check_bookkeeping(&self) {
-        assert_eq!(self.quota.is_some(), self.state.records_births(), "births do not begin with the quota");
+        assert_eq!(self.quota.is_none(), self.has_legacy_bookkeeping(), "the rules do not fit the quota");
+        assert_eq!(self.rules(), self.arbitration.rules(), "the tables follow different rules");
         let Some(AppliedQuota { quota, .. }) = self.quota else {
             return assert!(
                 self.arbitration.weight() <= crate::limits::MAX_KEY_HISTORIES,

@@ -96,7 +96,7 @@ impl ShardMachine {
             (None, EntryAction::Return(record)) => Outcome::returned(*record),
             (None, EntryAction::RejectOutOfMemory) => Outcome::Failed(Failure::out_of_memory()),
             (None, EntryAction::RejectDiskFull) => Outcome::Failed(Failure::disk_full()),
-            (None, EntryAction::Upload(step)) if self.state.allows_large_values() => {
+            (None, EntryAction::Upload(step)) if !self.state.has_legacy_value_limit() => {
                 let result = self.uploads.step(at, &position, step);
                 result.map_or_else(Outcome::Failed, |()| done(Reply::OK, Timestamp::ZERO, at))
             }
@@ -186,7 +186,7 @@ impl ShardMachine {
                     answered.reply
                 }
             };
-            debug_assert!(!reply.is_abort() || !self.state.has_exact_replies(), "unforeseen: {reply:?}");
+            debug_assert!(!reply.is_abort() || self.state.has_legacy_aborts(), "unforeseen: {reply:?}");
             bytes += reply.weight_bytes();
             replies.push(reply);
         }

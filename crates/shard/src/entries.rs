@@ -205,6 +205,7 @@ impl ShardMachine {
     /// Does what is particular to an entry's kind.
     #[inline]
     fn execute(&mut self, at: Timestamp, entry: &mut LogEntry) -> Applied {
+        self.mark_legacy_write(entry);
         let mut progress = None;
         match entry {
             LogEntry::Write { position, client, action, .. } => {

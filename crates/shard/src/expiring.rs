@@ -36,7 +36,9 @@ impl ShardMachine {
             // A sub-batch must be applied under the rule of its trial run, so the leader tries
             // again.
             Some(&LogEntry::Migration { stage, .. })
-                if stage > self.migration && self.quota.is_some() && self.batches.prepared().is_none() =>
+                if stage > self.migration
+                    && !self.has_legacy_bookkeeping()
+                    && self.batches.prepared().is_none() =>
             {
                 self.migration = stage;
                 self.state.hold_expiry(false);
@@ -156,7 +158,7 @@ impl ShardMachine {
         self.tally.evicted_keys += evicted.len() as u64;
         arbitration::note_expired(&mut self.arbitration, evicted);
         if let Some(bytes) = victims.max_history_bytes
-            && self.quota().is_none()
+            && self.has_legacy_bookkeeping()
         {
             self.arbitration.shrink_histories(bytes);
         }
@@ -172,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_hold_survives_a_snapshot_and_an_old_entry_but_not_a_restore() {
-        let new = || StateMachine::shard(slot_of(b"k"), 1);
+        let new = || StateMachine::before_log(slot_of(b"k"), 1);
         let proposed = Timestamp::from_wall_ms(1_000);
         let has_key = |machine: &StateMachine| machine.as_shard().unwrap().state.get(b"k").is_some();
         let enter = |machine: &mut StateMachine, stage| {

@@ -79,7 +79,7 @@ impl ShardMachine {
         operation: &Operation,
     ) -> Option<(Bytes, KeptValue)> {
         let is_late = self.followed.wants_expiries()
-            && operation.ends_by(operation.lifetime()?, at.wall_ms())
+            && operation.ends_by(operation.lifetime(), at.wall_ms())
             && !operation.replaces_value();
         if !is_late {
             return None;
@@ -95,7 +95,7 @@ impl ShardMachine {
                 return drop(self.followed.changes.pop());
             }
             (LogEntry::Tentative { operation, .. }, Applied::Tentative { took_effect, .. }) => {
-                KeyChange::Resolved(Box::new(operation.clone()), *took_effect)
+                KeyChange::Resolved(operation.clone(), *took_effect)
             }
             (
                 LogEntry::Write { action: EntryAction::Apply(write), .. },

@@ -1,96 +1,29 @@
 //! Freezes a group's state for a snapshot, and restores it from one.
 //!
-//! `storage::snapshot` handles the files, and `group::snapshot_transfer` sends them.
+//! `tables` encodes what is not in slots, `storage::snapshot` handles the files, and `group::snapshot_transfer` sends them.
 //!
 //! `frozen` replaces a shard's state by its own snapshot, so that tests reach the stored forms. The
 //! slots pass through the pieces of which files and transfers consist, and indexes are rebuilt as
 //! after a restart. A state that differs is not installed.
 
-use crate::arbitration::{Arbitration, ExpiredValues, LaterSection, MixedSection, StoredParts};
-use crate::batch::Batches;
 use crate::bookkeeping::AppliedQuota;
-use crate::change_history::{Account, ChangeHistory, StoredChangeHistory};
-use crate::dedup::{DedupTable, StoredQuotaState};
-use crate::filter::Filter;
-use crate::legacy::two_phase::TwoPhase;
-use crate::origin_filters::{OriginFilters, Rows, Summary};
-use crate::origins::Origins;
-use crate::rebuilds::Rebuilds;
+use crate::change_history::ChangeHistory;
 use crate::table_sections::Sections;
 use crate::uploads::Uploads;
 use crate::{MetadataMachine, ShardMachine, StateMachine};
 use bytes::Bytes;
-use instruments::{Planted, impossible};
+use instruments::impossible;
 use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
-use proto::log::migration::Stage;
-use proto::peer::versions::Versions;
+
 use proto::values::slots::slot_of;
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+
+use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use storage::snapshot::{SlotAssembler, SlotPieces};
 use storage::state::{Item, LazyFree, ShardState, SlotState};
-
-/// No table is counted as larger than this, so the sum over all shards cannot overflow. The counts
-/// cannot be derived again: digests cover them, and earlier releases counted some replies twice.
-const MAX_COUNTED_BYTES: u64 = 1 << 44;
-
-/// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
-/// origins, the transactions without a sequencer, the batches, the history of changes, the staged
-/// values, what the shard has gained with its quota, its filters, its stage of migration, the
-/// version of its rules, the filters for hints, what arbitration has gained with the rules of
-/// protocols 15 and 16, its uploads, and its summary with its expired values.
-/// Trailing sections that a shard does not use are omitted, so earlier tables end before them.
-#[derive(Deserialize)]
-struct ShardTables {
-    last: Timestamp,
-    dedup: DedupTable,
-    arbitration: Arbitration,
-    rebuilds: Rebuilds,
-}
-
-/// The later sections of the tables that are not stored in [`ShardTables`].
-type OtherSections = (Option<AppliedQuota>, OriginFilters, Vec<Account>, Stage, Uploads);
-
-impl ShardTables {
-    /// Decodes and adds what a shard has gained with its quota. `None` if it is malformed.
-    fn restore_later_sections(&mut self, bytes: &[u8]) -> Option<OtherSections> {
-        type Stored =
-            (Option<AppliedQuota>, Option<StoredQuotaState>, LaterSection, Option<(OriginFilters, Filter)>);
-        if bytes.is_empty() {
-            return self.dedup.ids.restore(None).then(Default::default);
-        }
-        let Ok(((quota @ Some(_), Some(ids), later, Some((mut filters, of_clients))), rest)) =
-            postcard::take_from_bytes::<Stored>(bytes)
-        else {
-            return None;
-        };
-        let (accounts, rest) = optional::<Vec<Account>>(rest)?;
-        let (migration, rest) = optional::<Stage>(rest)?;
-        let ((rules, of_hints, mixed), rest) = optional::<(u8, Option<Rows>, MixedSection<'_>)>(rest)?;
-        let ((parts_since, parts), rest) = optional::<(Timestamp, Vec<StoredParts>)>(rest)?;
-        let (uploads, rest) = optional::<Uploads>(rest)?;
-        let ((summary, expired_values), _) = optional::<(Option<Summary>, ExpiredValues)>(rest)?;
-        self.arbitration.expired_values = expired_values;
-        (self.dedup.ids.restore(Some((ids, of_clients)))
-            && self.arbitration.restore(later)
-            && self.arbitration.restore_mixed(rules, filters.seed(), mixed)
-            && self.arbitration.restore_parts(parts_since, parts)
-            && uploads.are_valid()
-            && self.arbitration.expired_values.restore()
-            && summary.is_some() == self.arbitration.has_exact_replies()
-            && filters.restore(of_hints.unwrap_or_default(), summary))
-        .then_some((quota, filters, accounts, migration, uploads))
-    }
-}
-
-/// The fields of [`ShardTables`], followed by the origins.
-fn first_tables(shard: &ShardMachine, dedup: &DedupTable) -> impl Serialize {
-    (shard.state.last(), dedup, &shard.arbitration, &shard.rebuilds, &shard.origins)
-}
 
 impl Frozen {
     /// A hash of the data and its tables. It does not change while nothing is written.
@@ -185,51 +118,23 @@ impl StateMachine {
     /// Everything that is not in slots, encoded. The filters can be large, so digests omit them.
     fn tables(
         &self,
-        mut sections: Sections<'_>,
+        sections: Sections<'_>,
         history: Option<&ChangeHistory>,
         staged: &[Bytes],
         uploads: Option<&Uploads>,
         with_filters: bool,
     ) -> Bytes {
-        let shard = match self {
-            StateMachine::Shard(shard) => shard,
-            StateMachine::Metadata(it) => return encode(&(it.last, it.state.encode(), &it.rebuilds)),
-        };
-        let ShardMachine { dedup, arbitration, filters, .. } = &**shard;
-        let lacks_locks = arbitration.planted.is(Planted::LocksNotInSnapshot);
-        let batches = if lacks_locks { &Batches::default() } else { &shard.batches };
-        sections.push(&first_tables(shard, dedup), true);
-        sections.push(&batches.legacy, !batches.legacy.is_empty());
-        sections.push(batches, !batches.is_unused());
-        sections.push(&history, history.is_some());
-        sections.push(&staged, !staged.is_empty());
-        if shard.quota.is_some() {
-            sections.push(&(shard.quota, dedup.ids.stored_quota_state(), arbitration.later_section()), true);
-            sections.push(&with_filters.then(|| (filters, dedup.ids.filter())), true);
-            sections.push(&history.map(ChangeHistory::accounts).unwrap_or_default(), history.is_some());
-            sections.push(&shard.migration, shard.migration != Stage::default());
-            if arbitration.rules() > 0 {
-                let of_hints = with_filters.then(|| filters.rows_of_hints());
-                sections.push(&(arbitration.rules(), of_hints, arbitration.mixed_section()), true);
-            }
-            if arbitration.has_parts() {
-                sections.push(&arbitration.stored_parts(), true);
-                let no_uploads = Uploads::default();
-                let uploads = uploads.unwrap_or(&no_uploads);
-                sections.push(uploads, !uploads.is_empty());
-            }
-            if arbitration.has_exact_replies() && with_filters {
-                sections.push(&(filters.summary(), &arbitration.expired_values), true);
-            }
+        match self {
+            StateMachine::Shard(shard) => shard.tables(sections, history, staged, uploads, with_filters),
+            StateMachine::Metadata(it) => encode(&(it.last, it.state.encode(), &it.rebuilds)),
         }
-        sections.finish()
     }
 
     /// The planted bug: a snapshot without the dedup table.
     pub fn freeze_without_dedup(&self) -> Frozen {
         let mut frozen = self.freeze();
         if let StateMachine::Shard(shard) = self {
-            frozen.tables = encode(&first_tables(shard, &DedupTable::default()));
+            frozen.tables = shard.tables_without_dedup();
         }
         frozen
     }
@@ -259,65 +164,6 @@ impl StateMachine {
         let Ok(state) = MetadataState::decode(&bytes) else { return false };
         **metadata = MetadataMachine { state, last, rebuilds };
         true
-    }
-
-    fn restore_shard(&mut self, mut state: ShardState, tables: &[u8]) -> Option<()> {
-        let (mut decoded, rest) = postcard::take_from_bytes::<ShardTables>(tables).ok()?;
-        let members = &self.as_shard()?.initial_members;
-        let (origins, rest) = match rest {
-            [] => (Origins::of_earlier_tables(members, &decoded.rebuilds, &decoded.arbitration), rest),
-            _ => postcard::take_from_bytes(rest).ok()?,
-        };
-        let (two_phase, rest) = optional::<TwoPhase>(rest)?;
-        let (mut batches, rest) = optional::<Batches>(rest)?;
-        batches.legacy = two_phase;
-        let (history, rest) = optional::<Option<StoredChangeHistory>>(rest)?;
-        let (staged, rest) = optional::<Vec<Bytes>>(rest)?;
-        let (quota, filters, accounts, migration, uploads) = decoded.restore_later_sections(rest)?;
-        let history = match history {
-            Some(stored) => Some(Box::new(stored.restore(quota.map(|_| accounts))?)),
-            None => None,
-        };
-        let counts =
-            [decoded.dedup.ids.bytes(), batches.prepared().map_or(0, |prepared| prepared.staged.bytes())];
-        let is_valid = batches.restore_staged(&staged)
-            && counts.into_iter().all(|bytes| bytes <= MAX_COUNTED_BYTES)
-            && (quota.is_none() || filters.are_for(&origins))
-            && self.owns_tables(&decoded.arbitration, &batches);
-        if !is_valid {
-            return None;
-        }
-        let shard = self.as_shard_mut()?;
-        state.hold_expiry(migration.is_migrating());
-        if quota.is_some() {
-            state.record_births();
-            state.use_later_kinds();
-        }
-        if decoded.arbitration.rules() >= Versions::LARGE_VALUES {
-            state.allow_large_values();
-        }
-        if decoded.arbitration.rules() >= Versions::EXACT_REPLIES {
-            state.use_exact_replies();
-        }
-        state.advance(decoded.last);
-        let old = std::mem::replace(&mut shard.state, state);
-        shard.state.lazy_free().absorb(&mut old.into_lazy_free());
-        shard.dedup = decoded.dedup;
-        shard.rebuilds = decoded.rebuilds;
-        shard.origins = origins;
-        shard.migration = migration;
-        shard.quota = quota;
-        shard.filters = filters;
-        shard.written_at = decoded.last;
-        shard.followed.since = None;
-        shard.batches = batches;
-        shard.uploads = uploads;
-        shard.change_history = history;
-        let planted = shard.arbitration.planted;
-        shard.arbitration = decoded.arbitration;
-        shard.arbitration.planted = planted;
-        shard.rebase();
-        Some(())
     }
 
     /// Imports this shard's slots from a shard of another cluster, to restore a backup: the data
@@ -358,11 +204,11 @@ impl StateMachine {
             hash.update(&history.summary());
         }
         if let StateMachine::Shard(shard) = self {
-            if shard.quota.is_some() {
+            if !shard.has_legacy_bookkeeping() {
                 let mut summary = Vec::new();
                 shard.filters.summarize(&mut summary);
                 shard.dedup.ids.filter().summarize(&mut summary);
-                if shard.arbitration.has_exact_replies() {
+                if !shard.arbitration.has_legacy_expired_values() {
                     shard.arbitration.expired_values.summarize(&mut summary);
                 }
                 hash.update(&encode(&summary));
@@ -381,7 +227,7 @@ impl StateMachine {
     /// Reloads a shard. The error names the part that a snapshot does not preserve.
     pub fn reload(&mut self) -> Result<(), String> {
         let Some(shard) = self.as_shard() else { return Ok(()) };
-        let mut copy = StateMachine::shard(shard.state.first_slot(), shard.state.slot_count());
+        let mut copy = StateMachine::before_log(shard.state.first_slot(), shard.state.slot_count());
         let frozen = self.freeze();
         let slots = frozen.slots.into_iter().map(|(slot, content)| Ok((slot, recoded(slot, content)?)));
         let slots = slots.collect::<Result<BTreeMap<_, _>, String>>()?;
@@ -397,11 +243,6 @@ impl StateMachine {
         }
         Ok(())
     }
-}
-
-/// Decodes a trailing section of the tables, which may be omitted. `None` if it is malformed.
-fn optional<T: Default + DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
-    if bytes.is_empty() { Some((T::default(), bytes)) } else { postcard::take_from_bytes(bytes).ok() }
 }
 
 fn encode<T: Serialize>(value: &T) -> Bytes {
@@ -426,7 +267,7 @@ mod tests {
 
     #[test]
     fn a_reload_installs_an_equal_copy() {
-        let mut machine = StateMachine::shard(slot_of(b"k"), 1);
+        let mut machine = StateMachine::before_log(slot_of(b"k"), 1);
         let StateMachine::Shard(shard) = &mut machine else { unreachable!() };
         shard.state.advance(Timestamp(5));
         shard.state.put(b"k", Item::string(b"value", Timestamp(5)));

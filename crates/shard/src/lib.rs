@@ -16,8 +16,7 @@
 //!
 //! `dedup` recognizes repeated writes and request IDs. A shard also has state for cross-shard
 //! batches (`batch`), large values (`uploads`), watches (`change_history`) and stable reads
-//! (`earlier_versions`). `legacy` has the larger rules for entries of earlier protocols, and its
-//! header lists the others.
+//! (`earlier_versions`). Modules named `legacy` have the rules for entries of earlier protocols.
 //!
 //! Invariants:
 //! * Only entries and snapshots change replicated state.
@@ -53,6 +52,7 @@ mod safe_time;
 mod sizes;
 pub mod split;
 mod table_sections;
+mod tables;
 mod transaction_limits;
 pub mod uploads;
 
@@ -86,7 +86,9 @@ use proto::log::migration::Stage;
 use proto::log::tentative::{Dot, Dots, Origin};
 use proto::peer::changed_keys::Touched;
 use proto::peer::eviction::Order;
+use proto::peer::quota::Quota;
 use proto::peer::subscribers::Publication;
+use proto::peer::versions::Rules;
 use proto::request::conflict_record::ConflictRecord;
 use proto::request::key_events::KeyEvents;
 use proto::request::outcome::Outcome;
@@ -223,32 +225,13 @@ pub struct MetadataMachine {
 }
 
 impl StateMachine {
-    /// An empty shard of the slots `first` to `first + count - 1`.
-    pub fn shard(first: Slot, count: u16) -> StateMachine {
-        let state = ShardState::new(first, count);
-        StateMachine::Shard(Box::new(ShardMachine {
-            state,
-            dedup: DedupTable::default(),
-            arbitration: Arbitration::default(),
-            rebuilds: Rebuilds::default(),
-            origins: Origins::default(),
-            quota: None,
-            migration: Stage::default(),
-            filters: OriginFilters::default(),
-            written_at: Timestamp::ZERO,
-            tally: Tally::default(),
-            followed: Followed::default(),
-            earlier_versions: None,
-            batches: Batches::default(),
-            uploads: Uploads::default(),
-            change_history: None,
-            initial_members: Vec::new(),
-            independent_replies: IndependentReplies::default(),
-            accesses: None,
-            touched: None,
-            published: Vec::new(),
-            notifications: KeyEvents::NONE,
-        }))
+    /// An empty shard of the slots `first` to `first + count - 1`, with today's rules and this
+    /// quota. A replica starts with [`StateMachine::before_log`] instead.
+    pub fn shard(first: Slot, count: u16, quota: Quota) -> StateMachine {
+        let mut shard = ShardMachine::empty(first, count, Rules::Original);
+        shard.set_quota(quota, 0, Timestamp::ZERO);
+        shard.adopt(Rules::CURRENT);
+        StateMachine::Shard(Box::new(shard))
     }
 
     /// Sets the nodes that received the shard's replicas at bootstrap.
@@ -365,6 +348,39 @@ impl StateMachine {
 }
 
 impl ShardMachine {
+    fn empty(first: Slot, count: u16, rules: Rules) -> ShardMachine {
+        ShardMachine {
+            state: ShardState::new(first, count).with_rules(rules),
+            dedup: DedupTable::default(),
+            arbitration: Arbitration::with_rules(rules),
+            rebuilds: Rebuilds::default(),
+            origins: Origins::default(),
+            quota: None,
+            migration: Stage::default(),
+            filters: OriginFilters::default(),
+            written_at: Timestamp::ZERO,
+            tally: Tally::default(),
+            followed: Followed::default(),
+            earlier_versions: None,
+
+            batches: Batches::default(),
+            uploads: Uploads::default(),
+            change_history: None,
+            initial_members: Vec::new(),
+            independent_replies: IndependentReplies::default(),
+            accesses: None,
+            touched: None,
+            published: Vec::new(),
+            notifications: KeyEvents::NONE,
+        }
+    }
+
+    /// The rules by which it applies entries.
+    #[inline]
+    pub fn rules(&self) -> Rules {
+        self.state.rules()
+    }
+
     /// The conflict records that `StateMachine::take_tally` has not taken yet.
     pub fn conflict_records(&self) -> &[ConflictRecord] {
         &self.tally.conflict_records

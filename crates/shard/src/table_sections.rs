@@ -7,11 +7,52 @@
 use bytes::Bytes;
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::convert::Infallible;
 use xxhash_rust::xxh3::Xxh3;
 
 /// A string of this length goes straight into a digest.
 const UNCOPIED_BYTES: usize = 64 * 1024;
+
+/// Lists the sections in their order, each with the type that is encoded and the one that is
+/// decoded. It defines `Written`, in which each says whether it is needed, and `Read`, in which
+/// the omitted ones are `None`.
+macro_rules! sections {
+    ($($(#[$doc:meta])+ $name:ident: $written:ty => $read:ty,)*) => {
+        struct Written<'a> {
+            $($(#[$doc])+ $name: ($written, bool),)*
+        }
+
+        impl Written<'_> {
+            fn encode(&self, mut sections: Sections<'_>) -> Bytes {
+                $(sections.push(&self.$name.0, self.$name.1);)*
+                sections.finish()
+            }
+        }
+
+        struct Read {
+            $($(#[$doc])+ $name: Option<$read>,)*
+        }
+
+        impl Read {
+            /// `None` if a section is malformed.
+            fn decode(mut bytes: &[u8]) -> Option<Read> {
+                Some(Read { $($name: $crate::table_sections::take(&mut bytes).ok()?,)* })
+            }
+        }
+    };
+}
+pub(crate) use sections;
+
+/// Decodes the next section, unless the tables end before it.
+pub(crate) fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<Option<T>, ()> {
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    let (section, rest) = postcard::take_from_bytes(bytes).map_err(drop)?;
+    *bytes = rest;
+    Ok(Some(section))
+}
 
 /// The sections so far.
 #[derive(Default)]

@@ -12,7 +12,7 @@ use storage::state::ShardState;
 
 /// Whether a transaction may be rejected whole when it is applied to this state.
 pub fn may_be_rejected(state: &ShardState, steps: &[Step]) -> bool {
-    state.has_exact_replies() && aborts::may_abort(state, steps)
+    !state.has_legacy_aborts() && aborts::may_abort(state, steps)
 }
 
 /// The error of the first limit that these steps would exceed.
@@ -55,7 +55,7 @@ fn try_step(shard: &ShardMachine, copy: &mut ShardState, at: Timestamp, step: &S
 fn copy_for(state: &ShardState, at: Timestamp, steps: &[Step]) -> ShardState {
     let mut copy = ShardState::sparse(at);
     copy.hold_expiry(state.holds_expiry());
-    copy.use_kinds_of(state);
+    copy.set_rules(state.rules());
     for step in steps {
         let Some(keys) = keys_of_step(step) else { return state.overlay() };
         for key in keys {

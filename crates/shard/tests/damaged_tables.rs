@@ -36,7 +36,7 @@ const TRANSACTION: TransactionId = TransactionId {
 };
 
 fn shard(first: Slot, count: u16) -> StateMachine {
-    StateMachine::shard(first, count).with_initial_members([1, 2, 3].map(NodeId).to_vec())
+    StateMachine::before_log(first, count).with_initial_members([1, 2, 3].map(NodeId).to_vec())
 }
 
 /// The shard of the keys with the hash tag `{a}`.
@@ -74,7 +74,7 @@ fn weak(node: u64, number: u64, client: Option<ClientRequestId>, line: &str) -> 
             write(line).into_tentative(0).expect("the command supports weak levels").remove(0),
         )
     };
-    LogEntry::Tentative { proposed: ZERO, operation }
+    LogEntry::Tentative { proposed: ZERO, operation: Box::new(operation) }
 }
 
 fn quota(bytes: u64) -> LogEntry {

@@ -55,7 +55,7 @@ impl Replay {
 fn empty_shard(line: &str) -> StateMachine {
     let numbers: Vec<u16> = line.split(' ').map(|word| word.parse().expect("a number")).collect();
     let nodes = numbers[2..].iter().map(|node| NodeId(u64::from(*node))).collect();
-    StateMachine::shard(Slot(numbers[0]), numbers[1]).with_initial_members(nodes)
+    StateMachine::before_log(Slot(numbers[0]), numbers[1]).with_initial_members(nodes)
 }
 
 /// What the client of a strong write or the origin of a weak one learns.

@@ -88,7 +88,7 @@ impl Life {
                 write(text).into_tentative(0).expect("the command supports weak levels").remove(0),
             )
         };
-        match self.enter(&LogEntry::Tentative { proposed: Timestamp::ZERO, operation }) {
+        match self.enter(&LogEntry::Tentative { proposed: Timestamp::ZERO, operation: Box::new(operation) }) {
             Applied::Tentative { verdict, .. } => verdict,
             other => panic!("{other:?}"),
         }
@@ -96,7 +96,7 @@ impl Life {
 }
 
 pub(crate) fn new_shard() -> StateMachine {
-    StateMachine::shard(Slot(0), SLOT_COUNT).with_initial_members([1, 2, 3].map(NodeId).to_vec())
+    StateMachine::before_log(Slot(0), SLOT_COUNT).with_initial_members([1, 2, 3].map(NodeId).to_vec())
 }
 
 /// The history whose tables were recorded in the first format.

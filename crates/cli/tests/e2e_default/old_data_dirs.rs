@@ -375,7 +375,8 @@ fn replayed_with(
     [(GroupId(1), Slot(0), last[0]), (GroupId(2), Slot(8192), last[1])].map(|(group, first, last)| {
         let log = &recovered.groups[&group];
         let placement = group.shard().and_then(|shard| genesis.map.placement(shard)).expect("a shard");
-        let mut shard = StateMachine::shard(first, 8192).with_initial_members(placement.replicas.clone());
+        let mut shard =
+            StateMachine::before_log(first, 8192).with_initial_members(placement.replicas.clone());
         let marked = log.mark.map(|(index, _)| index);
         if let Some(index) = marked {
             let snapshot = storage::snapshot::read(&mut disk, group, index).expect("the snapshot decodes");

@@ -6,10 +6,10 @@ use proto::ops::BitOperation;
 use storage::state::{CHUNK_BYTES, Text, TextEditor, TextRef};
 
 /// The result of BITOP. See [`words::combine`].
-pub(super) fn combine(operation: BitOperation, sources: &[TextRef<'_>], uses_later_kinds: bool) -> Text {
+pub(super) fn combine(operation: BitOperation, sources: &[TextRef<'_>], is_legacy: bool) -> Text {
     let len = sources.iter().map(|source| source.len()).max().unwrap_or(0);
     if let Some(slices) = sources.iter().map(|source| source.as_slice()).collect::<Option<Vec<_>>>() {
-        return Text::of_vec(words::combine(operation, &slices), uses_later_kinds);
+        return Text::of_vec(words::combine(operation, &slices), is_legacy);
     }
     let fills = operation == BitOperation::Not;
     let is_dense = fills || sources.iter().map(|source| source.stored_bytes()).sum::<usize>() >= len / 2;

@@ -148,7 +148,6 @@ mod tests {
             "SET {k}a# #; RENAME {k}a# {k}b#; COPY {k}b# {k}c#",
         ] {
             let mut state = ShardState::new(Slot(0), SLOT_COUNT);
-            state.use_later_kinds();
             for line in [format!("SET text {filler}"), r#"JSON.SET document $ {"a":[1,2,3]}"#.to_owned()] {
                 crate::apply(&mut state, Timestamp(1), &write_of(&line));
             }

@@ -297,7 +297,7 @@ fn a_document_takes_the_memory_of_a_string_and_survives_encoding() {
     for bytes in [10, 256, 1_000, 1_024, 1_025, 2_048, 100_000] {
         let mut store = Store::new();
         let text = format!("\"{}\"", "x".repeat(bytes - 2));
-        store.state.use_later_kinds();
+
         store.check(&format!("JSON.SET d $ {text} → +OK\nSET s {text} → +OK"));
         let [document, string] = [b"d", b"s"].map(|key| store.state.allocated_bytes_of(key).unwrap());
         assert!(document * 100 <= string * 105, "{bytes} bytes take {document}, and {string} as a string");

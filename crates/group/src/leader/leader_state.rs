@@ -192,7 +192,7 @@ impl LeaderState {
         }
         self.submitted.add(operation.dot);
         self.window.queued();
-        self.has_seen_lifetime |= operation.details.is_some();
+        self.has_seen_lifetime |= !operation.has_legacy_lifetime();
         self.push(Proposal::Tentative(operation));
     }
 

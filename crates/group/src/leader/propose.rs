@@ -58,10 +58,7 @@ impl Group {
             let seed = xxh3_64_with_seed(&self.id.0.to_le_bytes(), ctx.facts.config.seed);
             self.leader_state.propose_quota(Timestamp::ZERO, quota, seed);
         }
-        if self
-            .machine
-            .as_shard()
-            .is_some_and(|shard| shard.arbitration().rules() < ctx.facts.routing.protocol())
+        if self.machine.as_shard().is_some_and(|shard| shard.rules().version() < ctx.facts.routing.protocol())
             && !ctx.facts.routing.awaits_protocol()
         {
             self.leader_state.propose_rules(ctx.facts.routing.protocol());

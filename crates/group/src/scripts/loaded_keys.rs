@@ -40,7 +40,7 @@ impl Sandbox {
     pub fn for_keys_of(shard: &ShardState, at: Timestamp, protocol: u8) -> Sandbox {
         let mut state = ShardState::sparse(shard.last());
         state.hold_expiry(shard.holds_expiry());
-        state.use_kinds_of(shard);
+        state.set_rules(shard.rules());
         let loaded = Some(LoadedKeys::default());
         Sandbox { at: at.max(shard.last().next()), loaded, ..Sandbox::on(state, protocol) }
     }
@@ -63,9 +63,9 @@ impl Sandbox {
         let expired_by_ms = shard.expired_by_ms(self.at);
         let item = shard.get(key).filter(|item| item.expires_at_ms().is_none_or(|ms| ms > expired_by_ms));
         let has_due_fields = item.and_then(ItemRef::changes_at_ms).is_some_and(|ms| ms <= expired_by_ms);
-        // Before protocol 17, a script sees the due fields that its entry will not have removed,
-        // and those of one hash depend on the others.
-        let needs_view = has_due_fields && !shard.has_exact_replies() || item.is_some_and(is_costly_to_copy);
+        // Which due fields an entry leaves visible in one hash depends on the others.
+        let needs_view =
+            has_due_fields && shard.has_legacy_field_expiry() || item.is_some_and(is_costly_to_copy);
         if loaded.len() == MAX_LOADED_KEYS || needs_view {
             return false;
         }
@@ -93,7 +93,7 @@ impl Sandbox {
     }
 }
 
-/// Storing a large string of peer protocol 13 hashes all of it.
+/// Storing a large plain string hashes all of it.
 fn is_costly_to_copy(item: ItemRef<'_>) -> bool {
     item.value.text().is_some_and(|text| text.len() > CHUNK_BYTES && !text.is_long())
 }

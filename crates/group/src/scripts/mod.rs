@@ -139,10 +139,7 @@ impl Sandbox {
 
     /// An empty sandbox for keys of any shard.
     pub fn empty(at: Timestamp, protocol: u8) -> Sandbox {
-        let mut state = ShardState::sparse(at);
-        state.use_later_kinds();
-        state.allow_large_values();
-        Sandbox::on(state, protocol)
+        Sandbox::on(ShardState::sparse(at), protocol)
     }
 
     /// This empty sandbox, with or without a hold on expiry.

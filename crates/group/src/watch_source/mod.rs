@@ -177,8 +177,8 @@ impl Sources {
 fn propose_recordings(group: &mut Group, mut scopes: Vec<Scope>, history_bytes: u64) {
     scopes.sort_unstable();
     scopes.dedup();
-    let has_quota = group.shard().is_some_and(|shard| shard.quota().is_some());
-    for together in scopes.chunks(if has_quota { SCOPES_PER_ENTRY } else { 1 }) {
+    let is_legacy = group.shard().is_none_or(ShardMachine::has_legacy_bookkeeping);
+    for together in scopes.chunks(if is_legacy { 1 } else { SCOPES_PER_ENTRY }) {
         group.leader_state.propose_recording(match together {
             [scope] => Proposal::RecordChanges(Some(scope.clone()), history_bytes),
             _ => Proposal::RecordScopes(together.to_vec(), history_bytes),

@@ -88,7 +88,7 @@ impl Core {
         }
         // The leader is about to propose the rules that the cluster's protocol has.
         let lacks_rules =
-            matches!(forward.action, EntryAction::Upload(_)) && !shard.state().allows_large_values();
+            matches!(forward.action, EntryAction::Upload(_)) && shard.state().has_legacy_value_limit();
         if is_outdated || lacks_rules {
             return Err(RejectReason::Busy);
         }

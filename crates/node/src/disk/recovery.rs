@@ -332,7 +332,7 @@ pub(crate) fn empty_machine(id: GroupId, genesis: &MetadataState, planted: Plant
     match id.shard().and_then(|shard| genesis.map.placement(shard)) {
         Some(placement) => {
             let count = placement.last_slot.0 - placement.first_slot.0 + 1;
-            let machine = StateMachine::shard(placement.first_slot, count);
+            let machine = StateMachine::before_log(placement.first_slot, count);
             machine.with_initial_members(placement.replicas.clone()).with_planted(planted)
         }
         None => StateMachine::metadata(genesis.clone()),

@@ -47,7 +47,7 @@ impl<E> RestoreError<E> {
 /// The state machine of a shard without any data, for this node.
 pub fn empty_shard(place: &ShardPlacement) -> StateMachine {
     let count = place.last_slot.0 - place.first_slot.0 + 1;
-    StateMachine::shard(place.first_slot, count).with_initial_members(vec![NODE])
+    StateMachine::before_log(place.first_slot, count).with_initial_members(vec![NODE])
 }
 
 /// Fills an empty data directory. `state_of` returns the initial state of a shard

@@ -260,7 +260,7 @@ pub enum LogEntry {
         /// The leader's clock when it proposed: later than everything on which the write depends.
         proposed: Timestamp,
         /// The tentative write.
-        operation: Operation,
+        operation: Box<Operation>,
     },
     /// Raises the GC floor: key histories up to `gc_floor` can be dropped. From now on, an
     /// assignment whose origin had an older safe time is superseded.
@@ -540,7 +540,7 @@ mod tests {
         let is_background = |entry: &LogEntry| {
             LogEntry::is_background(&postcard::to_vec(entry).expect("encoding to memory cannot fail"))
         };
-        assert!(is_background(&LogEntry::Tentative { proposed, operation }));
+        assert!(is_background(&LogEntry::Tentative { proposed, operation: Box::new(operation) }));
         assert!(is_background(&LogEntry::GcFloor { proposed, gc_floor: proposed, watermarks: vec![] }));
         let promises = vec![];
         let watermarks = vec![];

@@ -5,13 +5,13 @@
 //! of the value that it changed, and, if that value has expired in the log meanwhile, a copy of it.
 
 use crate::hlc::Timestamp;
-use crate::log::tentative::{Dots, Heard, Stamp};
+use crate::log::tentative::{Dots, Stamp};
 use crate::ops::Write;
 use crate::values::reply::Reply;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The part of a tentative write that protocol 13 lacks.
+/// What an origin's trial of a tentative write has shown, and what the write needs besides.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Details {
     /// How long the written value lives.
@@ -32,14 +32,6 @@ pub struct Details {
     /// In a log entry, the value from which the write starts if its key is absent. Elsewhere, the
     /// origin's spare copy, which the leader uses if that node falls silent.
     pub copy: Option<Supplied>,
-    /// What an origin adds from protocol 15 on. A write without it follows only what it has seen.
-    /// It is encoded after the other fields.
-    #[serde(skip)]
-    pub heard: Option<Heard>,
-    /// What an origin adds from protocol 16 on. A write without it keeps the rules of protocol 15.
-    /// It is encoded last.
-    #[serde(skip)]
-    pub renewal: Option<Renewal>,
 }
 
 /// What a write has done to the expiry of the value that its origin saw.

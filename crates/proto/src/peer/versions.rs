@@ -76,9 +76,61 @@ impl Versions {
     }
 }
 
+/// The rules by which a shard applies its entries. Each version includes the changes of those
+/// before it.
+///
+/// An entry keeps its effect for ever, so every log begins under the original rules, and entries in
+/// it bring in the later ones. A new shard's log begins with those entries. Only modules named
+/// `legacy` compare rules, and they describe what the earlier ones do differently.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rules {
+    /// Those of protocol 13 and earlier.
+    Original,
+    /// Those of protocol 14, from the shard's first `LogEntry::Quota` on.
+    Quotas,
+    /// Those of [`Versions::MIXED_LEVELS`]. A `LogEntry::Rules` brings in these and the later ones.
+    MixedLevels,
+    /// Those of [`Versions::PARTS`] and [`Versions::LARGE_VALUES`].
+    Parts,
+    /// Those of [`Versions::EXACT_REPLIES`].
+    #[default]
+    ExactReplies,
+}
+
+impl Rules {
+    /// The rules of this build.
+    pub const CURRENT: Rules = Rules::ExactReplies;
+
+    /// The rules of a shard with a quota whose last `LogEntry::Rules` has this version.
+    pub fn of_version(version: u8) -> Rules {
+        match version {
+            Versions::EXACT_REPLIES.. => Rules::ExactReplies,
+            Versions::PARTS => Rules::Parts,
+            Versions::MIXED_LEVELS => Rules::MixedLevels,
+            _ => Rules::Quotas,
+        }
+    }
+
+    /// The version in the `LogEntry::Rules` that brings them in; 0 if they need none.
+    pub fn version(self) -> u8 {
+        match self {
+            Rules::Original | Rules::Quotas => 0,
+            Rules::MixedLevels => Versions::MIXED_LEVELS,
+            Rules::Parts => Versions::PARTS,
+            Rules::ExactReplies => Versions::EXACT_REPLIES,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_current_rules_are_those_of_the_newest_version() {
+        assert_eq!((Rules::default(), Rules::CURRENT.version()), (Rules::CURRENT, Versions::OURS.newest));
+        assert_eq!(Rules::of_version(Versions::OURS.newest), Rules::CURRENT);
+    }
 
     #[test]
     fn adjacent_builds_are_compatible() {

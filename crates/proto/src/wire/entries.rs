@@ -16,7 +16,7 @@ impl Wire for LogEntry {
                 put_write_header(*proposed, position, client, out);
                 action.put(out);
             }
-            LogEntry::Tentative { proposed, operation } => put_tentative(*proposed, operation, out),
+            LogEntry::Tentative { proposed, operation } => put_tentative(*proposed, &**operation, out),
             _ => put_derived(self, out),
         }
     }
@@ -28,7 +28,7 @@ impl Wire for LogEntry {
             let position = input.take()?;
             Some(LogEntry::Write { proposed, position, client: input.take()?, action: input.take()? })
         } else if input.skip(TENTATIVE) {
-            Some(LogEntry::Tentative { proposed: input.take()?, operation: input.take()? })
+            Some(LogEntry::Tentative { proposed: input.take()?, operation: Box::new(input.take()?) })
         } else {
             input.derived()
         }

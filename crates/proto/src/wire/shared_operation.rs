@@ -3,7 +3,7 @@
 
 use super::{Reader, Wire, put_derived};
 use crate::log::lifetime::{Details, Lifetime, Renewal};
-use crate::log::tentative::{Heard, Operation};
+use crate::log::tentative::{Additions, Heard, Operation, StoredOperation};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Deref;
@@ -11,11 +11,8 @@ use std::sync::Arc;
 
 /// A larger encoding is kept only if the write's arguments share its memory.
 const MAX_DUPLICATED_BYTES: usize = 512;
-/// The byte before the request ID of a write with details.
-const WITH_DETAILS: u8 = 2;
-/// The byte before the request ID of a write whose details include what its node has heard.
-const WITH_HEARD: u8 = 3;
-const WITH_PARTS: u8 = 4;
+/// The byte before the request ID of a write that has today's form.
+const CURRENT_FORM: u8 = 4;
 
 /// An [`Operation`] with its encoding. It is cheap to clone.
 #[derive(Clone, Deserialize)]
@@ -106,25 +103,20 @@ fn put_header(operation: &Operation, out: &mut Vec<u8>) {
     operation.held.put(out);
     operation.dep_hlc.put(out);
     operation.dots.put(out);
-    let Some(details) = &operation.details else { return operation.client.put(out) };
-    out.push(match (details.heard, details.renewal) {
-        (Some(_), Some(_)) => WITH_PARTS,
-        (Some(_), None) => WITH_HEARD,
-        (None, _) => WITH_DETAILS,
-    });
-    operation.client.put(out);
-    details.put(out);
-    if let Some(Heard { time, is_live }) = details.heard {
-        time.put(out);
-        out.push(u8::from(is_live));
-        out.extend(details.renewal.map(|renewal| renewal as u8));
+    if operation.is_legacy() {
+        return put_derived(&operation.additions(), out);
     }
+    out.push(CURRENT_FORM);
+    operation.client.put(out);
+    operation.details.put(out);
+    operation.heard.time.put(out);
+    out.extend([u8::from(operation.heard.is_live), operation.renewal as u8]);
 }
 
-impl Wire for Box<Details> {
+impl Wire for Details {
     #[inline]
     fn put(&self, out: &mut Vec<u8>) {
-        match &**self {
+        match self {
             Details {
                 lifetime,
                 found: None,
@@ -133,8 +125,6 @@ impl Wire for Box<Details> {
                 later_writes,
                 reply: None,
                 copy: None,
-                heard: _,
-                renewal: _,
             } if *lifetime == Lifetime::default() && later_writes.is_empty() => {
                 out.extend_from_slice(&plain_details(*removes));
             }
@@ -143,9 +133,9 @@ impl Wire for Box<Details> {
     }
 
     #[inline]
-    fn take(input: &mut Reader<'_>) -> Option<Box<Details>> {
+    fn take(input: &mut Reader<'_>) -> Option<Details> {
         match [true, false].into_iter().find(|removes| input.skip_all(plain_details(*removes))) {
-            Some(removes) => Some(Box::new(Details { removes, ..Details::default() })),
+            Some(removes) => Some(Details { removes, ..Details::default() }),
             None => input.derived(),
         }
     }
@@ -166,31 +156,18 @@ fn take_operation(input: &mut Reader<'_>, at_write: impl FnOnce(&[u8])) -> Optio
     let held = input.take()?;
     let dep_hlc = input.take()?;
     let dots = input.take()?;
-    let has_parts = input.skip(WITH_PARTS);
-    let has_heard = has_parts || input.skip(WITH_HEARD);
-    let has_details = has_heard || input.skip(WITH_DETAILS);
-    let client = input.take()?;
-    let mut details: Option<Box<Details>> = if has_details { Some(input.take()?) } else { None };
-    if has_heard && let Some(details) = &mut details {
-        details.heard = Some(Heard { time: input.take()?, is_live: input.skip(1) || input.derived()? });
-        if has_parts {
-            details.renewal =
-                Some(if input.skip(Renewal::None as u8) { Renewal::None } else { input.derived()? });
-        }
-    }
+    let additions = if input.skip(CURRENT_FORM) {
+        let client = input.take()?;
+        let details = input.take()?;
+        let heard = Heard { time: input.take()?, is_live: input.skip(1) || input.derived()? };
+        let renewal = if input.skip(Renewal::None as u8) { Renewal::None } else { input.derived()? };
+        Additions::Current(client, details, heard, renewal)
+    } else {
+        input.derived()?
+    };
     at_write(input.rest);
-    Some(Operation {
-        dot,
-        predecessor,
-        time,
-        seen,
-        held,
-        dep_hlc,
-        dots,
-        client,
-        details,
-        write: input.take()?,
-    })
+    let write = input.take()?;
+    Some(StoredOperation { dot, predecessor, time, seen, held, dep_hlc, dots, additions, write }.into())
 }
 
 impl From<Operation> for SharedOperation {

@@ -106,7 +106,7 @@ fn in_the_end(cluster: &mut Cluster, line: &str) -> Reply {
 
 /// The state after these entries. Between them it travels in a snapshot.
 fn after(planted: Planted, entries: &[LogEntry]) -> StateMachine {
-    let mut machine = StateMachine::shard(Slot(0), 16_384).with_planted(planted);
+    let mut machine = StateMachine::before_log(Slot(0), 16_384).with_planted(planted);
     for entry in entries {
         let frozen = machine.freeze();
         assert!(machine.restore(frozen.slots.into_iter().collect(), &frozen.tables));

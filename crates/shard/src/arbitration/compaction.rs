@@ -34,12 +34,12 @@ impl Arbitration {
             return self.compact_tier(&key, filters);
         }
         let version = state.stored(&key).map_or_else(|| state.version_of(&key), |item| item.version);
-        let is_unversioned = self.mixes_levels() && history.last_write() > version;
-        if self.has_exact_replies() {
+        let is_unversioned = !self.has_legacy_order() && history.last_write() > version;
+        if self.has_legacy_summary() {
+            legacy::leave_traces(history, &key, is_unversioned, filters);
+        } else {
             note_key(history, filters.subject(&key, None), is_unversioned, filters);
             note_elements(history, &key, filters);
-        } else {
-            legacy::leave_traces(history, &key, is_unversioned, filters);
         }
         self.compacted = self.compacted.max(history.resolved_at);
         state.change_past(&key, |past| past.with_compacted(true));
@@ -48,7 +48,7 @@ impl Arbitration {
 
     /// Compacts the oldest tier of a key's strong marks.
     fn compact_tier(&mut self, key: &[u8], filters: &mut OriginFilters) {
-        let has_facts = self.has_exact_replies();
+        let has_facts = !self.has_legacy_summary();
         self.keys.change_in_place(key, |history| {
             let elements = &mut history.elements;
             let overwrites =

@@ -50,7 +50,7 @@ impl Conflict {
     ) -> Conflict {
         Conflict {
             key: Bytes::copy_from_slice(&key[..key.len().min(SHOWN_BYTES)]),
-            write: joined(lost.iter(), operation.has_parts()),
+            write: joined(lost.iter(), !operation.is_legacy()),
             dot: operation.dot,
             time: operation.time,
             seen: operation.seen,
@@ -143,7 +143,7 @@ fn joined<'a>(mut writes: impl Iterator<Item = &'a Write>, shows_json: bool) -> 
 }
 
 /// Formats a tentative write as a truncated command without its key. The text is replicated state
-/// and must not change, so the writes of documents are shown only from protocol 16 on.
+/// and must not change, so the writes of documents are not shown for a legacy write.
 fn format_write(write: &Write, shows_json: bool) -> String {
     let quoted = |bytes: &[u8]| format!(" \"{}\"", bytes[..bytes.len().min(SHOWN_BYTES)].escape_ascii());
     let all = |name: &str, parts: &mut dyn Iterator<Item = String>| {

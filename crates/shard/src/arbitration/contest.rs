@@ -2,9 +2,6 @@
 //! forgotten. Both sets of rules ask these questions. Nothing here changes the shard.
 //!
 //! A write that follows a retry also follows the first attempt, whatever the time of that is.
-//!
-//! A hint of protocol 14 or earlier is *blind*: it follows nothing, and no promise has waited for
-//! it. So it loses to anything that may have been forgotten.
 
 use super::Arbitration;
 use super::key_histories::{KeyHistory, Winner};
@@ -79,16 +76,16 @@ impl Known {
             let deletions = filters.dated(origin, key, Trace::Deletion).map(|dated| dated.at);
             parts.deleted = deletions.fold(arbitration.flush_of(key), Timestamp::max);
         }
-        let have_claims_ended = parts.expiry == PartTimes::CLAIMS_ENDED && arbitration.has_exact_replies();
+        let have_claims_ended = parts.expiry == PartTimes::CLAIMS_ENDED && !arbitration.has_legacy_summary();
         if have_claims_ended {
             parts.expiry = Timestamp::ZERO;
         }
         // A moved write can have claimed the expiry for a later renewal of this origin.
-        let is_rival = |winner: &Winner| winner.dot.origin != origin || !arbitration.has_exact_replies();
+        let is_rival = |winner: &Winner| winner.dot.origin != origin || arbitration.has_legacy_lifetimes();
         // A range of ranks has no time that it has heard of.
-        let follows_only_seen = operation.heard().is_none_or(|heard| heard.time < operation.seen);
+        let follows_only_seen = operation.has_legacy_order() || operation.heard.time < operation.seen;
         let retried = match history.later.retries() {
-            Some(retries) if arbitration.has_exact_replies() && !follows_only_seen => {
+            Some(retries) if !arbitration.has_legacy_retries() && !follows_only_seen => {
                 retries.latest_before(operation)
             }
             _ => None,
@@ -126,13 +123,8 @@ impl Contest<'_> {
         self.arbitration.keys.get(self.key)
     }
 
-    pub(super) fn is_blind_hint(&self) -> bool {
-        self.operation.dot.origin.is_hints() && self.operation.heard().is_none()
-    }
-
     fn heard(&self) -> Timestamp {
-        let heard = self.operation.heard().unwrap_or_default().time;
-        self.operation.seen.max(heard).max(self.known.retried)
+        self.operation.seen.max(self.operation.heard.time).max(self.known.retried)
     }
 
     /// The write follows all commits up to this time: those that its node had seen or heard of,
@@ -155,7 +147,7 @@ impl Contest<'_> {
         let gc_floor = self.arbitration.gc_floor;
         let known = &self.known;
         let of_database = || self.unseen(self.arbitration.flush_of_database(self.key));
-        if self.is_blind_hint() {
+        if self.is_legacy_hint() {
             // A present key without a history counts as written strongly, and the histories that
             // are kept are compared elsewhere. So only a forgotten deletion or a compacted write
             // could be undone.
@@ -169,7 +161,7 @@ impl Contest<'_> {
         self.forgotten_whole().or_else(of_database)
     }
 
-    /// Why a write that is not blind loses to a write of the whole key that the shard no longer has
+    /// Why a write other than a legacy hint loses to a write of the whole key that the shard no longer has
     /// a history of. The flushes of databases do not count.
     fn forgotten_whole(&self) -> Option<SupersedeReason> {
         self.below_floor().or_else(|| self.compacted_rival(Trace::Whole, self.operation.time))
@@ -226,10 +218,10 @@ impl Contest<'_> {
     }
 
     /// Why a write loses to a compacted write with this trace, if a weak write counts only when its
-    /// time is after `weak_after`. Blind hints have no filters, and a write that has taken effect
+    /// time is after `weak_after`. Legacy hints have no filters, and a write that has taken effect
     /// can match only what came after it.
     pub(super) fn compacted_rival(&self, trace: Trace<'_>, weak_after: Timestamp) -> Option<SupersedeReason> {
-        if self.is_blind_hint() || self.has_taken_effect() {
+        if self.is_legacy_hint() || self.has_taken_effect() {
             return None;
         }
         let has_rival =
@@ -259,7 +251,7 @@ impl Contest<'_> {
     /// many keys, but the key's version still dates all writes, unless one changed nothing.
     pub(super) fn may_miss(&self, trace: Trace<'_>, after: Timestamp) -> bool {
         let is_dated_by_version = || {
-            self.arbitration.mixes_levels()
+            !self.arbitration.has_legacy_order()
                 && self.known.forgotten.max(self.arbitration.mixed_since) <= after
                 && !self.is_in_summary(Trace::Unversioned, after)
         };
@@ -278,7 +270,7 @@ impl Contest<'_> {
         }
         // A version at or below the gc floor may also be that of a tentative write whose history
         // was dropped.
-        if self.is_blind_hint() && strong <= self.arbitration.gc_floor {
+        if self.is_legacy_hint() && strong <= self.arbitration.gc_floor {
             self.place.reached(Mark::StrongTimeUnsure);
             return Some(SupersedeReason::Floor(self.arbitration.gc_floor));
         }

@@ -64,10 +64,10 @@ pub(super) fn forecast(
         key,
         known,
     };
-    if operation.has_parts() {
-        contest.forecast_by_parts(lifetime)
-    } else {
+    if operation.is_legacy() {
         contest.forecast_as_legacy(lifetime)
+    } else {
+        contest.forecast_by_parts(lifetime)
     }
 }
 
@@ -81,7 +81,7 @@ impl Contest<'_> {
     /// holds it.
     pub(super) fn now_ms(&self) -> u64 {
         let at = self.place.at();
-        if self.operation.has_parts() { self.state.expired_by_ms(at) } else { at.wall_ms() }
+        if self.operation.is_legacy() { at.wall_ms() } else { self.state.expired_by_ms(at) }
     }
 
     /// Whether the write's value has ended: before now, or before the key's present value began.
@@ -105,7 +105,7 @@ impl Contest<'_> {
         let born_ms = item.past.born_ms();
         // The item of a compacted history has the time of its last change, which may be that write.
         // The legacy rules ignore that.
-        let uses_version = item.past.is_compacted() && self.operation.has_parts();
+        let uses_version = item.past.is_compacted() && !self.operation.is_legacy();
         let written = match self.compacted_strong_after(Timestamp::ZERO) {
             Some(compacted) => compacted.max(self.known.strong),
             None if uses_version => item.version,
@@ -161,8 +161,8 @@ impl Contest<'_> {
 
     /// The encoded value of the write's copy, if only what the shard has forgotten keeps it out.
     pub(super) fn doubted_copy(&self, lifetime: Lifetime) -> Option<Bytes> {
-        let Some(Supplied::Value(copy)) = &self.operation.details.as_ref()?.copy else { return None };
-        if !self.operation.has_parts() || !self.may_lack_copy_by_mistake(lifetime, copy.as_of) {
+        let Some(Supplied::Value(copy)) = &self.operation.details.copy else { return None };
+        if self.operation.is_legacy() || !self.may_lack_copy_by_mistake(lifetime, copy.as_of) {
             return None;
         }
         Some(encode_item(self.key, &decode_logged_item(&copy.item).ok()?))

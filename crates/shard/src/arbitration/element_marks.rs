@@ -8,8 +8,8 @@
 //! with time. A key that is being written therefore has few surplus marks, however large it is. An
 //! idle key loses all marks together with its history.
 //!
-//! From protocol 15 on, an element whose last write was strong has its mark in `strong_marks`. From
-//! protocol 16 on, the writes that do not overwrite their elements have a list of their own there.
+//! An element whose last write was strong has its mark in `strong_marks`. The writes that do not
+//! overwrite their elements have a list of their own there.
 //!
 //! Invariant: `name_bytes` is the sum of the names' lengths. It is not encoded: the encoding is a
 //! sequence of pairs, sorted by name.

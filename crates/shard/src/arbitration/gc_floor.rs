@@ -1,18 +1,17 @@
-//! Drops key histories when an entry raises the gc floor, and when there are too many.
+//! Drops key histories when an entry raises the gc floor.
 //!
 //! A history can be dropped once no assignment that had not seen it can take effect. The gc floor
 //! guarantees this, because the rules supersede such an assignment. A dot is removed from a history
 //! once a watermark covers it, which means that it is resolved on every shard. The latest of those
 //! times is kept, first in the history and then in the key's slot.
 //!
-//! A shard with a quota compacts excess histories (`compaction`). Without one, it raises the gc
-//! floor past them, as protocol 13 does.
+//! Histories that exceed the quota are compacted instead (`compaction`).
 //!
 //! To bound its cost, one entry processes a limited number of histories. The next entry continues
 //! from there.
 
-use super::{Arbitration, MARK_BYTES};
-use crate::limits::MAX_KEY_HISTORIES;
+use super::Arbitration;
+
 use instruments::impossible;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
@@ -20,7 +19,7 @@ use proto::log::tentative::Watermark;
 use storage::state::ShardState;
 
 /// The maximum number of histories that one gc floor entry drops, or removes dots from.
-const HISTORIES_PER_ENTRY: usize = 4_096;
+pub(super) const HISTORIES_PER_ENTRY: usize = 4_096;
 
 impl Arbitration {
     /// Applies an entry that raises the gc floor.
@@ -99,27 +98,6 @@ impl Arbitration {
                 }
                 _ => break,
             }
-        }
-    }
-
-    /// Drops the oldest histories while there are too many, and raises the gc floor to them. So an
-    /// assignment that had not seen them is superseded.
-    pub(crate) fn bound_histories(&mut self) {
-        self.bound_histories_to(MAX_KEY_HISTORIES);
-    }
-
-    /// Like `bound_histories` with a lower bound, which one entry may not reach.
-    pub(crate) fn shrink_histories(&mut self, max_bytes: u64) {
-        let most = usize::try_from(max_bytes).unwrap_or(usize::MAX) / MARK_BYTES;
-        self.bound_histories_to(most.max(self.keys.weight().saturating_sub(HISTORIES_PER_ENTRY)));
-    }
-
-    fn bound_histories_to(&mut self, most: usize) {
-        while self.keys.weight() > most {
-            let Some(key) = self.keys.oldest() else { return impossible() };
-            self.gc_floor =
-                self.keys.get(&key).map_or(self.gc_floor, |history| history.resolved_at.max(self.gc_floor));
-            self.forget(&key);
         }
     }
 

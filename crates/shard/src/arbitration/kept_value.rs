@@ -27,6 +27,7 @@ use proto::hlc::Timestamp;
 use proto::log::lifetime::ValueCopy;
 use proto::log::tentative::{Dot, Dots, Operation};
 use proto::ops::{KeyWrite, Write};
+use proto::peer::versions::Rules;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Expired, Item, ItemRef, ShardState, Value, decode_item, encode_item};
 
@@ -40,8 +41,8 @@ pub struct KeptValue {
     history: KeyHistory,
     /// The commit times of the batches that wrote the key last, in part and whole.
     commit_times: CommitTimes,
-    /// The version of the shard's rules, and since when it mixes levels.
-    rules: (u8, Timestamp),
+    /// The shard's rules, and since when it mixes levels.
+    rules: (Rules, Timestamp),
     gc_floor: Timestamp,
     horizon: Timestamp,
     as_of: Timestamp,
@@ -98,7 +99,7 @@ impl KeptValue {
             item: None,
             history,
             commit_times,
-            rules: (0, zero),
+            rules: (Rules::Quotas, zero),
             gc_floor: zero,
             horizon: zero,
             as_of,
@@ -136,7 +137,7 @@ impl KeptValue {
         KeptValue {
             item: Some(item),
             commit_times,
-            rules: (arbitration.rules, arbitration.mixed_since),
+            rules: (arbitration.rules.max(Rules::Quotas), arbitration.mixed_since),
             history,
             gc_floor,
             horizon,
@@ -186,12 +187,7 @@ impl KeptValue {
         writes: &[OverlayWrite<'_>],
         complete: &Dots,
     ) -> Vec<Item> {
-        let mut state = ShardState::sparse(STANDSTILL);
-        state.record_births();
-        state.use_later_kinds();
-        if self.rules.0 >= proto::peer::versions::Versions::LARGE_VALUES {
-            state.allow_large_values();
-        }
+        let mut state = ShardState::sparse(STANDSTILL).with_rules(self.rules.0);
         if let Some(item) = self.item.take() {
             state.put_with_past(key, item);
         }
@@ -208,11 +204,10 @@ impl KeptValue {
         let mut ids = BTreeMap::new();
         let mut ended = Vec::new();
         for &OverlayWrite { operation, lifetime, fate } in writes {
-            let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
             if operation.dot.number <= self.includes.of(operation.dot.origin) {
                 continue;
             }
-            if is_repeat || self.duplicates.contains(&operation.dot) {
+            if operation.details.is_repeat || self.duplicates.contains(&operation.dot) {
                 if let Some(first) = shard.and_then(|shard| unseen_attempt(shard, operation)) {
                     arbitration.note_retry(&state, key, first, operation.dot);
                 }
@@ -316,7 +311,9 @@ impl KeptValue {
         // Taking the last element of a later value leaves the same history as a deletion.
         let may_be_emptied = match item.value {
             Value::String(_) | Value::Document(_) => false,
-            Value::Hash(_) if arbitration.mixes_levels() && history.whole > arbitration.mixed_since => false,
+            Value::Hash(_) if !arbitration.has_legacy_order() && history.whole > arbitration.mixed_since => {
+                false
+            }
             _ => renewal
                 .found()
                 .and_then(|it| it.expires_at_ms)
@@ -373,8 +370,9 @@ impl KeptValue {
         let stored = (item, &self.history, &self.history.later, times, &includes, &self.duplicates);
         let parts = StoredParts::of(&self.history);
         let strong = &self.history.elements.strong;
-        let mixed = (self.rules, strong, &self.commit_times, self.history.later.retries());
-        let encoded = match self.rules {
+        let rules = (self.rules.0.version(), self.rules.1);
+        let mixed = (rules, strong, &self.commit_times, self.history.later.retries());
+        let encoded = match rules {
             _ if !parts.is_empty() => postcard::to_vec(&(stored, mixed, parts)),
             (0, _) => postcard::to_vec(&stored),
             _ => postcard::to_vec(&(stored, mixed)),
@@ -397,6 +395,7 @@ impl KeptValue {
                 return None;
             }
         }
+        let rules = (Rules::of_version(rules.0), rules.1);
         let item = item.map(|item| decode_item(&item)).transpose().ok()?;
         let history = KeyHistory { later, ..history };
         Some(KeptValue { item, history, commit_times, rules, gc_floor, horizon, as_of, includes, duplicates })
@@ -405,7 +404,7 @@ impl KeptValue {
 
 /// Whether a write found no value or replaces it, and is no repeat.
 fn begins_value(operation: &Operation) -> bool {
-    operation.details.as_ref().is_some_and(|it| it.found.is_none() && !it.is_repeat)
+    operation.found().is_none() && !operation.details.is_repeat && !operation.has_legacy_lifetime()
 }
 
 /// Whether this value had expired for a write's origin.
@@ -432,7 +431,11 @@ mod tests {
         );
         let mut kept = KeptValue::absent(Timestamp::ZERO, Dots::NONE);
         for _ in 0..2 {
-            let writes = [OverlayWrite { operation: &operation, lifetime: None, fate: Fate::NoEffectYet }];
+            let writes = [OverlayWrite {
+                operation: &operation,
+                lifetime: operation.lifetime(),
+                fate: Fate::NoEffectYet,
+            }];
             kept.add(b"k", None, &writes, &Dots::NONE);
             kept = KeptValue::decode(&kept.encode(b"k", &Dots::NONE)).unwrap();
         }
@@ -449,16 +452,16 @@ mod tests {
             let lifetime = Lifetime { until_ms: Some(900), renewed_by: None };
             let operation = Operation {
                 seen: Timestamp(3),
-                details: Some(Box::new(Details { lifetime, ..Details::default() })),
+                details: Details { lifetime, ..Details::default() },
                 ..Operation::new(
                     dot(1, number),
                     number - 1,
                     Timestamp(10 + number),
                     step.as_write().unwrap().clone(),
                 )
-            };
-            let writes =
-                [OverlayWrite { operation: &operation, lifetime: Some(lifetime), fate: Fate::NoEffectYet }];
+            }
+            .into_legacy(Rules::Quotas);
+            let writes = [OverlayWrite { operation: &operation, lifetime, fate: Fate::NoEffectYet }];
             kept.add(b"k", None, &writes, &Dots::NONE);
         }
         let encoded = kept.encode(b"k", &Dots::NONE);
@@ -469,7 +472,10 @@ mod tests {
 
     #[test]
     fn the_journal_has_the_strong_marks_and_commit_times_of_a_value() {
-        let mut kept = KeptValue { rules: (15, Timestamp(1)), ..KeptValue::absent(Timestamp(9), Dots::NONE) };
+        let mut kept = KeptValue {
+            rules: (Rules::MixedLevels, Timestamp(1)),
+            ..KeptValue::absent(Timestamp(9), Dots::NONE)
+        };
         kept.history.elements.put_strong(&"f".into(), Timestamp(5), Timestamp::ZERO, 7);
         kept.commit_times.insert(Timestamp(5), Timestamp(4));
         let read = KeptValue::decode(&kept.encode(b"k", &Dots::NONE)).unwrap();

@@ -165,7 +165,7 @@ pub(super) enum Located {
 /// A key with both parts of its history.
 type StoredChangeHistory<'a> = (Cow<'a, [u8]>, Cow<'a, KeyHistory>, Cow<'a, LaterHistory>);
 
-/// The snapshot encoding of what histories have gained with protocol 15.
+/// The snapshot encoding of the queued histories, and of the strong marks and retries of all.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct StoredQueue<'a> {
     queued: Vec<StoredChangeHistory<'a>>,

@@ -26,6 +26,7 @@ use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::log::entry::ClientRequestId;
 use proto::log::tentative::{Dot, Dots, Operation, Stamp};
 use proto::ops::{WeakSemantics, Write};
+use proto::peer::versions::Rules;
 use proto::request::session::Session;
 use std::collections::BTreeMap;
 use storage::state::{Item, ItemRef, ShardState};
@@ -83,7 +84,7 @@ impl KeyView {
         supply: Supplier<'_>,
     ) -> KeyView {
         let mut state = shard.state.excerpt(&[key]);
-        state.record_births();
+        state.set_rules(state.rules().max(Rules::Quotas));
         let mut view = KeyView {
             key: key.clone(),
             shared_bytes: state.allocated_bytes(),
@@ -175,9 +176,10 @@ impl KeyView {
             return;
         }
         let verdict = self.resolve(shard, held, supply);
-        let until_ms = match held.lifetime {
-            Some(lifetime) => lifetime.until_ms,
-            None => self.item().and_then(ItemRef::expires_at_ms),
+        let (until_ms, ends_ms) = if operation.has_legacy_lifetime() {
+            (self.item().and_then(ItemRef::expires_at_ms), operation.write.deadline_ms())
+        } else {
+            (held.lifetime.until_ms, held.lifetime.until_ms.or(operation.unforeseen_deadline_ms()))
         };
         // A change of the expiry moves the lifetimes of the writes that it held.
         let sets_lifetimes = operation.replaces_value() || operation.sets_expiry();
@@ -186,14 +188,7 @@ impl KeyView {
         }
         self.lasts_until_ms = self.lasts_until_ms.max(until_ms.unwrap_or(u64::MAX));
         let now_ms = self.state.last().wall_ms();
-        self.ended_ms = held
-            .lifetime
-            .map_or_else(
-                || operation.write.deadline_ms(),
-                |_| until_ms.or(operation.unforeseen_deadline_ms()),
-            )
-            .filter(|at| *at <= now_ms)
-            .max(self.ended_ms);
+        self.ended_ms = ends_ms.filter(|at| *at <= now_ms).max(self.ended_ms);
     }
 
     /// Returns whether a write is the first attempt with its request ID, and otherwise records it

@@ -1,5 +1,5 @@
-//! The part of a key's history that only a shard with a quota keeps: what compaction, the
-//! restoring of expired values and `WATCH` need to know.
+//! The *provenance* in a key's history: which writes the history covers, and which origins have
+//! written or removed something. Compaction, the restoring of expired values and `WATCH` need it.
 //!
 //! Snapshots store it apart from the rest, whose encoding is that of the earlier releases.
 
@@ -98,7 +98,7 @@ pub(super) struct WeakWrites {
     pub(super) expiry_winner: Option<Winner>,
     /// The origin that last failed to supply a usable copy, and the birth of that value.
     supplied: Option<(Origin, u64)>,
-    /// Recorded from protocol 15 on, and encoded separately.
+    /// It is encoded separately.
     #[serde(skip)]
     pub(super) retries: Option<Box<Retries>>,
 }

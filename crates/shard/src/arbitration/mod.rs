@@ -77,11 +77,11 @@ pub use commit_times::commit_time_room;
 use conflicts::Conflicts;
 use instruments::Planted;
 use key_histories::{KeyHistories, KeyHistory, StoredQueue};
-use later_history::LaterHistory;
+pub(crate) use later_history::LaterHistory;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::log::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
-use proto::peer::versions::Versions;
+use proto::peer::versions::Rules;
 use proto::values::database::Database;
 use proto::values::slots::slot_of;
 use serde::{Deserialize, Serialize};
@@ -116,11 +116,16 @@ impl Verdict {
     }
 }
 
-/// The snapshot encoding of what a shard has gained with its quota: the time of the latest
-/// compacted history, the flushes of databases, and the later part of each history.
-pub(super) type LaterSection<History = LaterHistory> = (Timestamp, Vec<(Database, Timestamp)>, Vec<History>);
+/// The snapshot encoding of what the histories have lost or stand for.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct LaterSection<History = LaterHistory> {
+    compacted: Timestamp,
+    flushed_databases: Vec<(Database, Timestamp)>,
+    /// One for each history.
+    histories: Vec<History>,
+}
 
-/// The snapshot encoding of what a shard has gained with the rules for mixed levels.
+/// The snapshot encoding of the marks and commit times of strong writes.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct MixedSection<'a> {
     since: Timestamp,
@@ -150,14 +155,12 @@ pub struct Arbitration {
     /// No compacted history has a later change than this.
     #[serde(skip)]
     compacted: Timestamp,
-    /// The last FLUSHDB of each database since the shard has a quota: a strong write of every key
-    /// in it.
+    /// The last FLUSHDB of each database: a strong write of every key in it.
     #[serde(skip)]
     flushed_databases: Vec<(Database, Timestamp)>,
-    /// The version in the shard's last `LogEntry::Rules`; 0 if it has had none.
     #[serde(skip)]
-    rules: u8,
-    /// The time of its first such entry.
+    rules: Rules,
+    /// The time from which it mixes levels.
     #[serde(skip)]
     mixed_since: Timestamp,
     /// The time from which it records strong writes by their parts.
@@ -194,8 +197,13 @@ impl Arbitration {
         }
     }
 
-    /// The version in the shard's last `LogEntry::Rules`; 0 if it has had none.
-    pub fn rules(&self) -> u8 {
+    /// The tables of a new shard that follows these rules.
+    pub(crate) fn with_rules(rules: Rules) -> Arbitration {
+        Arbitration { rules, ..Arbitration::default() }
+    }
+
+    /// The rules of its shard.
+    pub(crate) fn rules(&self) -> Rules {
         self.rules
     }
 
@@ -204,34 +212,7 @@ impl Arbitration {
         self.planted
     }
 
-    /// Whether the shard follows the rules of `Versions::MIXED_LEVELS`.
-    pub fn mixes_levels(&self) -> bool {
-        self.rules >= Versions::MIXED_LEVELS
-    }
-
-    /// Whether the shard follows the rules of `Versions::PARTS`.
-    pub fn has_parts(&self) -> bool {
-        self.rules >= Versions::PARTS
-    }
-
-    /// Whether the shard follows the rules of `Versions::EXACT_REPLIES`.
-    pub fn has_exact_replies(&self) -> bool {
-        self.rules >= Versions::EXACT_REPLIES
-    }
-
-    /// `seed` is that of the shard's filters.
-    pub(super) fn set_rules(&mut self, version: u8, seed: u64, at: Timestamp) {
-        if !self.mixes_levels() && version >= Versions::MIXED_LEVELS {
-            self.mixed_since = at;
-            self.keys.begin_queue(seed);
-        }
-        if !self.has_parts() && version >= Versions::PARTS {
-            self.parts_since = at;
-        }
-        self.rules = self.rules.max(version);
-    }
-
-    /// What a snapshot needs once the shard has had a `LogEntry::Rules`.
+    /// What a snapshot needs to tell when each strong write was committed.
     pub(super) fn mixed_section(&self) -> MixedSection<'_> {
         let queue = self.keys.stored_queue();
         let commit_times = self.commit_times.clone();
@@ -239,9 +220,10 @@ impl Arbitration {
     }
 
     /// Adds that section after `restore`. Returns `false` if it does not fit.
-    pub(super) fn restore_mixed(&mut self, version: u8, seed: u64, section: MixedSection<'_>) -> bool {
-        self.set_rules(version, seed, section.since);
-        if !self.mixes_levels() {
+    pub(super) fn restore_mixed(&mut self, rules: Rules, seed: u64, section: MixedSection<'_>) -> bool {
+        self.rules = Rules::Original;
+        self.adopt(rules, seed, section.since);
+        if self.has_legacy_order() {
             return true;
         }
         self.commit_times = section.commit_times;
@@ -250,7 +232,7 @@ impl Arbitration {
 
     /// Records that the entry at `outcome` has applied a part of a batch with this commit time.
     pub(super) fn note_batch(&mut self, outcome: Timestamp, committed: Timestamp) {
-        if self.mixes_levels() && !self.planted.is(Planted::BatchCountsAtOutcome) {
+        if !self.has_legacy_order() && !self.planted.is(Planted::BatchCountsAtOutcome) {
             self.commit_times.insert(outcome, committed);
         }
     }
@@ -295,10 +277,10 @@ impl Arbitration {
         self.gc_floor.max(self.compacted)
     }
 
-    /// The oldest state that a new write may have seen. Compaction limits it only under the rules
-    /// of protocol 14, in which a write follows nothing but what it has seen.
+    /// The oldest state that a new write may have seen. Compaction limits it only if a write follows
+    /// nothing but what it has seen.
     pub(super) fn oldest_readable(&self) -> Timestamp {
-        if self.mixes_levels() { self.gc_floor } else { self.horizon() }
+        if self.has_legacy_order() { self.horizon() } else { self.gc_floor }
     }
 
     /// The time of the newest history that was compacted.
@@ -319,14 +301,15 @@ impl Arbitration {
 
     /// What a snapshot needs beside the serialized fields.
     pub(super) fn later_section(&self) -> LaterSection<&LaterHistory> {
-        (self.compacted, self.flushed_databases.clone(), self.keys.later_histories())
+        let flushed_databases = self.flushed_databases.clone();
+        LaterSection { compacted: self.compacted, flushed_databases, histories: self.keys.later_histories() }
     }
 
     /// Completes a state that was just deserialized. Returns `false` if the section does not fit.
-    pub(super) fn restore(&mut self, (compacted, flushed_databases, histories): LaterSection) -> bool {
-        self.compacted = compacted;
-        self.flushed_databases = flushed_databases;
-        self.keys.restore(histories)
+    pub(super) fn restore(&mut self, section: LaterSection) -> bool {
+        self.compacted = section.compacted;
+        self.flushed_databases = section.flushed_databases;
+        self.keys.restore(section.histories)
     }
 
     /// Whether a watermark could drop a dot.
@@ -354,7 +337,7 @@ impl Arbitration {
 
     /// Holds those of these values that an origin may have renewed without their last change.
     pub(super) fn hold_expired(&mut self, expired: &[Expired], filters: &OriginFilters) {
-        if self.has_exact_replies() {
+        if !self.has_legacy_expired_values() {
             for expired in expired {
                 self.expired_values.hold(expired, &self.resolved, filters);
             }
@@ -523,7 +506,7 @@ impl Arbitration {
         };
         history.strong = history.strong.max(self.flushed);
         history.whole = history.strong;
-        if self.has_parts() && stored.is_none() {
+        if !self.has_legacy_marks() && stored.is_none() {
             history.parts = Some(self.parts_of_absent(key));
         }
         history
@@ -606,9 +589,6 @@ pub fn strong_time<'a>(shard: impl Into<Committed<'a>>, key: &[u8]) -> Timestamp
     let implied = || of(&shard.arbitration.implied_history(shard.state, key));
     shard.arbitration.keys.get(key).map_or_else(implied, of).max(shard.arbitration.flush_of_database(key))
 }
-
-/// The bytes that protocol 13 counts for a history, or the mark of an element in it.
-const MARK_BYTES: usize = 256;
 
 /// A key's history at some time, with the bounds of what the shard had forgotten by then.
 #[derive(Debug)]

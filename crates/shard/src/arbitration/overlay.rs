@@ -27,8 +27,8 @@ use storage::state::ShardState;
 pub struct OverlayWrite<'a> {
     /// The write.
     pub operation: &'a Operation,
-    /// Later changes of the expiry may have moved it. Writes of protocol 13 have none.
-    pub lifetime: Option<Lifetime>,
+    /// Later changes of the expiry may have moved it.
+    pub lifetime: Lifetime,
     /// What the log has done with it after the time of that state.
     pub fate: Fate,
 }

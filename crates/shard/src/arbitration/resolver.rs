@@ -115,20 +115,18 @@ pub(super) fn rule(
     scene: Scene<'_>,
     place: Context,
     operation: &Operation,
-    lifetime: Option<Lifetime>,
+    lifetime: Lifetime,
     copy: &mut dyn FnMut() -> Supply,
     report: &mut Report,
 ) -> Resolution {
     let Scene { state, arbitration, filters } = scene;
     let Some(key) = single_key(&operation.write) else { return Resolution::nothing() };
-    if operation.has_parts() {
+    arbitration.mark_legacy_write(operation);
+    if !operation.is_legacy() {
         arbitration.adopt_parts(state, key);
     }
     let known = Known::of(state, arbitration, filters, key, operation);
-    let removes = match &operation.details {
-        Some(details) => details.removes,
-        None => !operation.write.is_effect(),
-    };
+
     let mut resolver = Resolver {
         state,
         arbitration,
@@ -137,19 +135,21 @@ pub(super) fn rule(
         operation,
         key,
         known,
-        removes,
+        removes: operation.details.removes,
         is_stored: false,
         restored: None,
         report,
     };
-    let records_values = matches!(place, Context::Log(_)) && resolver.arbitration.has_exact_replies();
-    let recorded = if records_values { lifetime } else { None };
-    let doubted = recorded.and_then(|lifetime| resolver.contest().doubted_copy(lifetime));
-    let mut resolution = match lifetime {
-        Some(lifetime) if operation.has_parts() => resolver.resolve_by_parts(lifetime, copy),
-        _ => resolver.resolve_as_legacy(lifetime, copy),
+    let records_values = matches!(place, Context::Log(_))
+        && !resolver.arbitration.has_legacy_expired_values()
+        && !operation.has_legacy_lifetime();
+    let doubted = if records_values { resolver.contest().doubted_copy(lifetime) } else { None };
+    let mut resolution = if operation.is_legacy() {
+        resolver.resolve_as_legacy(lifetime, copy)
+    } else {
+        resolver.resolve_by_parts(lifetime, copy)
     };
-    if let Some(lifetime) = recorded
+    if records_values
         && resolution.verdict.is_final()
         && let Some(item) = resolver.take_unrestored_value(lifetime).or(doubted)
     {
@@ -191,19 +191,19 @@ impl<'a> Resolver<'a> {
     pub(super) fn update_history(&mut self, change: impl FnOnce(&mut KeyHistory, Timestamp)) {
         let Known { strong, timed, deleted, is_partial, forgotten, parts, .. } = self.known;
         // The legacy rules do not keep these times, so they are estimated again afterwards.
-        let has_parts = self.operation.has_parts();
+        let has_parts = !self.operation.is_legacy();
         let at = self.place.resolved_at();
         // The history must hold all that hints lose to. A deletion at or below the gc floor may
         // have been forgotten, so it counts as a strong write from now on. Other assignments lose
         // nothing by that: whatever is above the gc floor has seen the deletion.
         let strong = strong.max(deleted.min(self.arbitration.gc_floor));
         let is_modified = self.report.has_changes()
-            || !(matches!(self.place, Context::Log(_)) && self.state.records_births())
+            || !matches!(self.place, Context::Log(_))
+            || self.state.has_legacy_versions()
             || self.is_stored
             || self.state.get(self.key).is_some();
         let new = || KeyHistory::new(strong).with_unknown_past(is_partial, forgotten);
-        // Protocol 16 forgets this time if only the item had it.
-        let timed = if self.arbitration.has_exact_replies() { timed } else { Timestamp::ZERO };
+        let timed = if self.arbitration.has_legacy_summary() { Timestamp::ZERO } else { timed };
         self.arbitration.keys.update(self.key, new, |history| {
             history.later.timed = history.later.timed.max(timed);
             history.parts = has_parts.then(|| history.parts.unwrap_or(parts));
@@ -219,9 +219,8 @@ impl<'a> Resolver<'a> {
         let removes = self.removes;
         let mut dots = operation.dots.clone();
         // Once a write is resolved, the key's version stands for it. Its own dot would make readers
-        // wait for unrelated writes of its origin. Entries of protocol 13 record it nevertheless,
-        // except for hints, which no replica shows before.
-        let is_resolved = matches!(self.place, Context::Log(_)) && operation.details.is_some();
+        // wait for unrelated writes of its origin. No replica shows a hint before that.
+        let is_resolved = matches!(self.place, Context::Log(_)) && !operation.has_legacy_lifetime();
         if !is_resolved && !operation.dot.origin.is_hints() {
             dots.add(operation.dot);
         }
@@ -230,9 +229,9 @@ impl<'a> Resolver<'a> {
         }
         let folded = self.arbitration.strip(&mut dots);
         self.arbitration.kept.join(&dots);
-        let has_quota = self.state.records_births();
+        let has_provenance = !self.state.has_legacy_versions();
         self.update_history(|history, at| {
-            if has_quota {
+            if has_provenance {
                 history.weak_writes().note(operation.dot, at, removes);
             }
             note(history, at);

@@ -29,7 +29,7 @@ use storage::state::decode_logged_item;
 pub(super) enum Attempt {
     /// It is the first attempt, or it has no ID.
     First,
-    /// Only without a quota: the table cannot store its ID. The origin has already acknowledged the
+    /// Only under legacy rules: the table cannot store its ID. The origin has already acknowledged the
     /// write, so it is applied anyway.
     Untracked,
     /// Another attempt came first.
@@ -54,15 +54,15 @@ pub fn is_duplicate<'a>(committed: impl Into<Committed<'a>>, operation: &Operati
 
 pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt {
     let Some(id) = &operation.client else { return Attempt::First };
-    if operation.details.as_ref().is_some_and(|details| details.is_repeat) {
+    if operation.details.is_repeat {
         return Attempt::Duplicate;
     }
     match shard.dedup.ids.state_of(id) {
         IdState::Replied(_) | IdState::Applied => Attempt::Duplicate,
         IdState::Reused if shard.arbitration.planted.is(Planted::ReusedIdTakenForRetry) => Attempt::Duplicate,
         IdState::Reused => Attempt::Reused,
-        IdState::New if shard.quota().is_none() => Attempt::First,
-        _ if shard.quota().is_none() => Attempt::Untracked,
+        IdState::New if shard.has_legacy_bookkeeping() => Attempt::First,
+        _ if shard.has_legacy_bookkeeping() => Attempt::Untracked,
         state => {
             let may_be_used = shard.filters.may_be_used(operation, id).unwrap_or(state != IdState::New);
             if !may_be_used {
@@ -79,7 +79,7 @@ pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt
 /// Which attempt of its request a write is, as of the time of `committed`, which may be earlier
 /// than that of the shard.
 pub(super) fn attempt_at(committed: Committed<'_>, operation: &Operation) -> Attempt {
-    let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
+    let is_repeat = operation.details.is_repeat;
     match (&operation.client, committed.shard.earlier_versions()) {
         (Some(id), Some(versions)) if !is_repeat && versions.consumed_after(id, committed.time) => {
             Attempt::First
@@ -118,7 +118,7 @@ pub const REPLY_IS_VALUE: Reply = Reply::NilArray;
 
 /// The reply that a write's origin has given for a retry, if it has given one.
 fn given_reply(shard: &ShardMachine, operation: &Operation) -> Option<Reply> {
-    let reply = operation.details.as_ref()?.reply.as_ref()?;
+    let reply = operation.details.reply.as_ref()?;
     if *reply != REPLY_IS_VALUE {
         return Some(reply.clone());
     }
@@ -144,10 +144,8 @@ pub(crate) fn resolve(
     }
     let follows = operation.predecessor == mark || arbitration.planted.is(Planted::PredecessorNotChecked);
     let lacks = |held: Dot| held.origin != origin && held.number > arbitration.resolved_number(held.origin);
-    // The new rules keep state that only a shard with a quota stores.
-    let lacks_quota = operation.details.is_some() && shard.quota().is_none();
-    let lacks_rules = operation.has_parts() && !arbitration.has_parts();
-    if !follows || operation.held.iter().any(lacks) || lacks_quota || lacks_rules {
+
+    if !follows || operation.held.iter().any(lacks) || arbitration.is_legacy_for(operation) {
         return Verdict::TooEarly;
     }
     let attempt = attempt_of(shard, operation);
@@ -214,7 +212,7 @@ pub(crate) fn resolve(
 
 /// The copy that a write has in the log.
 pub fn attached_copy(operation: &Operation) -> Supply {
-    match operation.details.as_ref().and_then(|details| details.copy.as_ref()) {
+    match &operation.details.copy {
         None => Supply::Missing,
         Some(Supplied::Nothing) => Supply::Nothing,
         Some(Supplied::Value(copy)) => {

@@ -5,7 +5,7 @@
 //! next writes know only the retry, which has no effect. This table lets them follow the first
 //! attempt too, so that they do not lose to a write that came before them in their session.
 //!
-//! From protocol 17 on, the first attempt can be strong. A write that was made after its commit
+//! The first attempt can be strong. A write that was made after its commit
 //! follows all commits up to it, as if its node had heard the reply.
 //!
 //! The table belongs to the key's history, and counts toward the shard's quota with it.
@@ -48,11 +48,10 @@ impl Retries {
     }
 
     /// Whether a write follows a retry of the write with this dot, which was resolved `at` a time.
-    /// A write of protocol 14 or earlier follows none.
     pub(super) fn is_followed_by(&self, operation: &Operation, dot: Dot, at: Timestamp) -> bool {
         let attempts = [FirstAttempt::Resolved(at), FirstAttempt::InOverlay(dot)];
         let mut retries = attempts.iter().filter_map(|first| self.0.get(first)).flat_map(Dots::iter);
-        operation.heard().is_some() && retries.any(|retry| operation.comes_after(retry))
+        !operation.has_legacy_order() && retries.any(|retry| operation.comes_after(retry))
     }
 
     /// The commit time of the latest first attempt whose retry a write follows, among those that
@@ -83,11 +82,11 @@ impl Arbitration {
         let note = |history: &mut KeyHistory| {
             history.weak_writes().retries.get_or_insert_default().note(first, retry, gc_floor);
         };
-        if self.mixes_levels() && self.keys.get(key).is_some_and(KeyHistory::has_weak_writes) {
+        if !self.has_legacy_order() && self.keys.get(key).is_some_and(KeyHistory::has_weak_writes) {
             self.keys.change_in_place(key, note);
         } else if let FirstAttempt::Resolved(at) = first
             && at > gc_floor
-            && self.has_exact_replies()
+            && !self.has_legacy_retries()
         {
             let implied = self.implied_history_with_parts(state, key);
             self.keys.update(

@@ -2,8 +2,7 @@
 //!
 //! A key without a history counts as strongly written at its version, so most strong writes of such
 //! a key record nothing. A deletion creates a history, called a tombstone. `parts::strong` records
-//! a write by what it touches, and `legacy::strong` does so until the shard has the rules of
-//! protocol 16.
+//! a write by what it touches.
 //!
 //! A blind write (SET, MSET, DEL) ends a key's history, because nothing remains of the old value;
 //! DEL leaves a new tombstone. A write that reads the key keeps its dots, and the writer joins
@@ -12,12 +11,10 @@
 //! A write that changes nothing still counts if its reply asserts presence or absence: DEL of an
 //! absent key, SADD of an existing member. Its client relies on that reply, so a write that had not
 //! seen it must not undo it. It leaves a history until the gc floor has passed it. An absent key's
-//! slot also gets a newer deletion, to which hints always lose. Once the shard has a quota, `WATCH`
-//! ignores such a history.
+//! slot also gets a newer deletion, to which hints always lose. `WATCH` ignores such a history.
 //!
 //! A write whose condition was not met (SET NX, ZADD GT, EXPIRE of an absent key) records nothing.
-//! Once the shard has a quota, a removal of an absent key always counts, because a custodian may
-//! still restore the key.
+//! A removal of an absent key always counts, because a custodian may still restore the key.
 
 use super::Arbitration;
 use bytes::Bytes;
@@ -33,7 +30,7 @@ use proto::values::slots::slot_of;
 use storage::state::{Expired, ShardState};
 
 /// The nanoseconds in which a flush passes over a key or a history.
-const WORK_PER_KEY: u64 = 20;
+pub(super) const WORK_PER_KEY: u64 = 20;
 
 /// One strong write, and the state that it changes.
 pub(super) struct StrongWrite<'a> {
@@ -80,10 +77,10 @@ pub(crate) fn apply(
     let mut strong = StrongWrite { state, arbitration, at, write, report };
     if write.is_flush() {
         strong.flush()
-    } else if strong.arbitration.has_parts() {
-        strong.apply_by_parts()
-    } else {
+    } else if strong.arbitration.has_legacy_marks() {
         strong.apply_as_legacy()
+    } else {
+        strong.apply_by_parts()
     }
 }
 
@@ -97,12 +94,11 @@ impl StrongWrite<'_> {
     /// Applies FLUSHDB or FLUSHALL.
     fn flush(&mut self) -> (Applied, Dots) {
         match *self.write {
-            // Only a shard with a quota stores the times of its flushes.
-            Write::Key(KeyWrite::FlushDatabase { database }) if self.state.records_births() => {
+            Write::Key(KeyWrite::FlushDatabase { database }) if !self.arbitration.has_legacy_histories() => {
                 self.flush_database(database)
             }
             Write::Key(KeyWrite::LegacyFlushDatabase { database } | KeyWrite::FlushDatabase { database }) => {
-                self.original_flush_database(database)
+                self.flush_database_as_legacy(database)
             }
             _ => {
                 self.arbitration.note_flush(self.state, self.at);
@@ -115,7 +111,7 @@ impl StrongWrite<'_> {
 
     /// Deletes the keys of one database. The time of the flush stands for the histories of all of
     /// them.
-    fn flush_database(&mut self, database: Database) -> (Applied, Dots) {
+    pub(super) fn flush_database(&mut self, database: Database) -> (Applied, Dots) {
         let at = self.at;
         self.state.advance(at);
         self.state.charge(self.arbitration.len() as u64 * WORK_PER_KEY);
@@ -130,35 +126,10 @@ impl StrongWrite<'_> {
         (Applied { reply: Reply::OK, version: Timestamp::ZERO }, Dots::NONE)
     }
 
-    /// The FLUSHDB of protocol 14 and earlier. If the shard has keys of other databases, each
-    /// deleted key leaves a tombstone. If it has none and no quota, this is a FLUSHALL.
-    fn original_flush_database(&mut self, database: Database) -> (Applied, Dots) {
-        let at = self.at;
-        let has_quota = self.state.records_births();
-        let is_alone = self.state.len_in(database) == self.state.len();
-        // A flush has no events, however it deletes its keys.
-        let unreported = &mut Report::new(false);
-        if is_alone && !has_quota {
-            return apply(self.state, self.arbitration, at, &Write::Key(KeyWrite::Flush), unreported);
-        }
-        if is_alone && self.state.overdue_len() == 0 {
-            return self.flush_database(database);
-        }
-        if has_quota {
-            self.arbitration.record_flush_of(database, at);
-        }
-        let visited = if database == Database::MAIN { self.state.len() } else { self.state.len_in(database) };
-        self.state.charge(visited as u64 * WORK_PER_KEY);
-        let keys = self.state.iter_database(database).map(|(key, _)| Bytes::copy_from_slice(key)).collect();
-        let (applied, dots) =
-            apply(self.state, self.arbitration, at, &Write::Key(KeyWrite::Del { keys }), unreported);
-        (Applied { reply: Reply::OK, ..applied }, dots)
-    }
-
     /// Whether a write that changed nothing counts as a write. It does if it succeeded and its
     /// reply asserts presence or absence.
     pub(super) fn counts_as_write(&self, key: &[u8], applied: &Applied) -> bool {
-        let may_be_restored = || self.state.records_births() && self.state.get(key).is_none();
+        let may_be_restored = || !self.arbitration.has_legacy_histories() && self.state.get(key).is_none();
         !applied.reply.is_error()
             && match footprint(self.write).asserts {
                 Assertion::Nothing => false,

@@ -48,10 +48,7 @@ impl<'a> Trial<'a> {
         let mut scratch =
             ShardState::sparse(if is_own_time { prepared.locked_at } else { prepared.sub_batch.time });
         scratch.hold_expiry(shard.state.holds_expiry());
-        if shard.state.records_births() {
-            scratch.record_births();
-            scratch.use_kinds_of(&shard.state);
-        }
+        scratch.set_rules(shard.rules());
         for key in prepared.locks.named() {
             if let Some(item) = prepared.original(&shard.state, key) {
                 scratch.load(key, item.to_item());
@@ -196,7 +193,7 @@ impl ShardMachine {
     ) -> Result<(), Reply> {
         let batch_bytes = Limit::TransactionReply.of(MAX_BATCH_REPLY_BYTES);
         let most_bytes = MAX_VOTE_REPLY_BYTES.min(batch_bytes / fraction.sub_batches());
-        let is_exact = self.state.has_exact_replies();
+        let is_exact = !self.state.has_legacy_aborts();
         let mut trial = Trial::new(self, prepared);
         let mut bytes = 0;
         for effect in &prepared.sub_batch.effects {
@@ -333,7 +330,7 @@ impl ShardMachine {
             self.state.get(key).filter(|item| item.past.is_quiet() && is_changed_only_quietly(scratch, key));
         let modified_at = quiet.map(ItemRef::modified_at);
         // A new birth would count as a write of the expiry.
-        let past = if is_written_here && self.arbitration.has_parts() {
+        let past = if is_written_here && !self.arbitration.has_legacy_marks() {
             self.state.get(key).map(|it| it.past)
         } else {
             None

@@ -1,8 +1,9 @@
 //! A shard's recent changes under the watched scopes. It is replicated state, except for its
 //! `watch_backlog`; `recording` fills it.
 //!
-//! Snapshots and digests have the encoding of protocol 13. A shard with a quota stores the changes'
-//! accounts apart from it, at the end of its tables.
+//! Each change is charged to the *account* of the narrowest scope of its key, and the scope with the
+//! most bytes loses its oldest. Scopes may take half of the size. A snapshot stores the accounts in
+//! a section of their own.
 //!
 //! Invariants: changes are ordered by commit time, and then as they were applied. For each recorded
 //! scope, the history has every change after its `complete_after`, and with the backlog every
@@ -10,6 +11,7 @@
 //! the oldest are dropped.
 
 mod changes;
+mod legacy;
 mod recording;
 mod scopes;
 #[cfg(test)]
@@ -21,6 +23,7 @@ pub(crate) use scopes::Recording;
 
 use changes::{Changes, Entry};
 use proto::hlc::Timestamp;
+use proto::peer::versions::Rules;
 use proto::values::database::Database;
 use proto::watch::{Scope, StoredChange};
 use scopes::Scopes;
@@ -29,17 +32,6 @@ use watch_backlog::WatchBacklogLimits;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const END_OF_TIME: Timestamp = Timestamp(u64::MAX);
-
-/// How a history finds changes and stays within its size. This is part of the log's semantics.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Rules {
-    /// Protocol 13: it drops its oldest change, and has a fixed number of scopes.
-    #[default]
-    OneQueue,
-    /// From the shard's first quota on: each change is charged to the narrowest scope of its key,
-    /// and the scope with the most bytes loses its oldest. Scopes may take half of the size.
-    Accounts,
-}
 
 /// The changes, and the scopes under which they are recorded.
 #[derive(Debug, Default)]
@@ -56,21 +48,13 @@ pub struct ChangeHistory {
 }
 
 impl ChangeHistory {
-    fn beginning_at(at: Timestamp) -> ChangeHistory {
-        ChangeHistory { lost_up_to: at, ..ChangeHistory::default() }
-    }
-
-    /// Ends the rules of protocol 13.
-    pub(super) fn use_accounts(&mut self) {
-        if std::mem::replace(&mut self.rules, Rules::Accounts) == Rules::OneQueue {
-            self.close_accounts(vec![Account::default()]);
-            self.trim();
-        }
+    fn beginning_at(at: Timestamp, rules: Rules) -> ChangeHistory {
+        ChangeHistory { rules, lost_up_to: at, ..ChangeHistory::default() }
     }
 
     /// The approximate size in memory, without the backlog.
     pub fn bytes(&self) -> u64 {
-        self.changes.bytes() + if self.rules == Rules::Accounts { self.scopes.bytes() } else { 0 }
+        self.changes.bytes() + if self.is_legacy() { 0 } else { self.scopes.bytes() }
     }
 
     /// The size above which changes are dropped.
@@ -79,7 +63,7 @@ impl ChangeHistory {
     }
 
     fn max_scope_bytes(&self) -> u64 {
-        if self.rules == Rules::Accounts { self.max_bytes / 2 } else { 0 }
+        if self.is_legacy() { 0 } else { self.max_bytes / 2 }
     }
 
     fn max_change_bytes(&self) -> u64 {
@@ -116,7 +100,7 @@ impl ChangeHistory {
     fn renew(&mut self, scopes: &[Scope], at: Timestamp, max_bytes: u64) {
         self.max_bytes = max_bytes;
         for scope in scopes {
-            if self.rules == Rules::Accounts {
+            if !self.is_legacy() {
                 self.checksum = xxh3_64_with_seed(scope.bytes(), self.checksum ^ at.0);
                 if !self.scopes.has_room(scope, self.max_scope_bytes()) {
                     let retired = self.scopes.retire_unused(at);
@@ -124,9 +108,9 @@ impl ChangeHistory {
                 }
             }
             if self.scopes.has_room(scope, self.max_scope_bytes()) {
-                self.scopes.renew(scope, at, self.rules);
+                self.scopes.renew(scope, at, self.is_legacy());
             } else {
-                self.scopes.renew(&Scope::of_database(scope.database()), at, self.rules);
+                self.scopes.renew(&Scope::of_database(scope.database()), at, self.is_legacy());
             }
         }
         self.trim();
@@ -134,7 +118,7 @@ impl ChangeHistory {
 
     /// Ends the recordings that were not renewed. Returns whether none is left.
     fn expire(&mut self, at: Timestamp) -> bool {
-        let ended = self.scopes.expire(at, self.rules);
+        let ended = self.scopes.expire(at, self.is_legacy());
         self.close_accounts(ended);
         self.scopes.len() == 0
     }
@@ -149,7 +133,7 @@ impl ChangeHistory {
     /// Appends a change, which must not be earlier than the last one.
     fn push(&mut self, change: StoredChange) {
         self.checksum = xxh3_64_with_seed(&change.key, self.checksum ^ change.at.0);
-        let account = (self.rules == Rules::Accounts).then(|| self.scopes.account_of(&change.key)).flatten();
+        let account = if self.is_legacy() { None } else { self.scopes.account_of(&change.key) };
         self.changes.push(Entry { change, account: Some(account.unwrap_or_default()) });
         self.trim();
     }
@@ -195,9 +179,10 @@ impl ChangeHistory {
     /// Stands for the whole history in state digests, which are too frequent to encode all of it.
     pub(crate) fn summary(&self) -> Vec<u8> {
         let counts = (self.max_bytes, self.changes.bytes(), self.checksum);
-        let encoded = match self.rules {
-            Rules::OneQueue => postcard::to_vec(&(&self.scopes, counts)),
-            Rules::Accounts => postcard::to_vec(&(self.scopes.bytes(), counts)),
+        let encoded = if self.is_legacy() {
+            postcard::to_vec(&(&self.scopes, counts))
+        } else {
+            postcard::to_vec(&(self.scopes.bytes(), counts))
         };
         encoded.expect("encoding to memory cannot fail")
     }
@@ -222,12 +207,10 @@ impl Serialize for ChangeHistory {
 }
 
 impl StoredChangeHistory {
-    /// `accounts` is `None` in a shard without a quota. Returns `None` if they do not fit the
-    /// changes.
-    pub(crate) fn restore(self, accounts: Option<Vec<Account>>) -> Option<ChangeHistory> {
+    /// `rules` are those of its shard. Returns `None` if the accounts do not fit the changes.
+    pub(crate) fn restore(self, rules: Rules, accounts: Vec<Account>) -> Option<ChangeHistory> {
         let StoredChangeHistory { mut scopes, max_bytes, checksum, changes: stored, .. } = self;
-        let rules = if accounts.is_some() { Rules::Accounts } else { Rules::OneQueue };
-        let accounts = accounts.unwrap_or_else(|| vec![Account::default(); stored.len()]);
+        let accounts = legacy::accounts(rules, accounts, stored.len());
         if accounts.len() != stored.len() {
             return None;
         }

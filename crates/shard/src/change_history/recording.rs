@@ -4,8 +4,8 @@
 //! The changes of a batch carry its commit time, which is earlier than the entry that applies the
 //! sub-batch. No watcher has passed that time, because the locks hold back the safe time.
 
+use super::ChangeHistory;
 use super::changes::Entry;
-use super::{ChangeHistory, Rules};
 use crate::ShardMachine;
 use crate::batch::PreparedSubBatch;
 use crate::batch::trial::Trial;
@@ -19,7 +19,7 @@ use proto::log::entry::LogEntry;
 use proto::ops::{Step, Write, keys_of_write, single_key};
 use proto::watch::{Scope, StoredChange};
 use std::collections::BTreeSet;
-use storage::state::{Item, ShardState};
+use storage::state::ShardState;
 
 /// The change that has left a key as it is in `state`.
 fn change_of(state: &ShardState, key: &[u8], event: &'static str) -> StoredChange {
@@ -42,14 +42,6 @@ impl ChangeHistory {
             .map_or_else(|| write.scope().keys().iter().any(|key| self.records(key)), |key| self.records(key))
     }
 
-    /// What the rules of protocol 13 need to know before a write is applied.
-    pub(crate) fn before(&self, state: &ShardState, write: &Write) -> Vec<Before> {
-        match self.rules {
-            Rules::OneQueue => Before::capture(state, write, |key| self.records(key)),
-            Rules::Accounts => Vec::new(),
-        }
-    }
-
     /// Records a write that has led to `state`. `times` replaces the commit time and the version.
     /// Returns the changed keys.
     pub(crate) fn record_write<'a>(
@@ -64,11 +56,10 @@ impl ChangeHistory {
         if write.is_flush() {
             self.flush(write.flushed_database(), at);
         }
-        let events = match self.rules {
-            Rules::OneQueue => {
-                before.iter().filter_map(|before| Some((&before.key, before.event(state, write)?))).collect()
-            }
-            Rules::Accounts => report.summary(state),
+        let events = if self.is_legacy() {
+            super::legacy::events(before, state, write)
+        } else {
+            report.summary(state)
         };
         let mut changed = Vec::new();
         for (key, event) in events {
@@ -85,7 +76,7 @@ impl ChangeHistory {
     /// The expiry of a locked key may move to `now`. If it was dropped already, only some replicas
     /// still have it, so the others must not serve a watcher that is between its two times.
     fn move_dropped_expiries(&mut self, prepared: &PreparedSubBatch, now: Timestamp) {
-        if self.rules != Rules::Accounts {
+        if self.is_legacy() {
             return;
         }
         for (key, item) in &prepared.saved {
@@ -123,10 +114,9 @@ impl ShardMachine {
     }
 
     fn record_scopes(&mut self, scopes: &[Scope], at: Timestamp, max_bytes: u64) {
-        let history = self.change_history.get_or_insert_with(|| Box::new(ChangeHistory::beginning_at(at)));
-        if self.quota.is_some() {
-            history.use_accounts();
-        }
+        let rules = self.rules();
+        let history =
+            self.change_history.get_or_insert_with(|| Box::new(ChangeHistory::beginning_at(at, rules)));
         history.renew(scopes, at, max_bytes);
     }
 
@@ -203,15 +193,7 @@ impl ShardMachine {
             return changed;
         }
         let mut trial = Trial::new(self, prepared);
-        // Protocol 13 finds a write by its key's version, which may be the batch's time already.
-        if history.rules == Rules::OneQueue {
-            for key in prepared.locks.named() {
-                if let Some(item) = trial.scratch.get(key).filter(|item| item.version == sub_batch.time) {
-                    let earlier = Item::new(item.value.to_value(), Timestamp::ZERO, item.expires_at_ms());
-                    trial.scratch.put(key, earlier);
-                }
-            }
-        }
+        history.prepare_legacy_trial(&mut trial.scratch, prepared);
         let effects = sub_batch.effects.iter().map(|effect| (&effect.write, Some(effect)));
         for (write, effect) in
             effects.chain(sub_batch.steps.iter().filter_map(Step::as_write).map(|write| (write, None)))

@@ -1,6 +1,5 @@
 //! The scopes that a shard records, and since when it has all their changes.
 
-use super::Rules;
 use super::changes::Account;
 use crate::limits::MIN_WATCH_SCOPES;
 use maps::{ScopeMap, ScopeRef};
@@ -94,7 +93,7 @@ impl Scopes {
     }
 
     /// Starts or renews the recording of a scope. A new one inherits the changes of a wider one.
-    pub(super) fn renew(&mut self, scope: &Scope, at: Timestamp, rules: Rules) {
+    pub(super) fn renew(&mut self, scope: &Scope, at: Timestamp, is_legacy: bool) {
         let mut new = Recording { complete_after: at, renewed_ms: at.wall_ms(), readable_after: at };
         for (other, wider) in self.all.containing(scope.bytes()) {
             if matches!(other, ScopeRef::Prefix(_)) || matches!(scope, Scope::Key(_)) {
@@ -105,15 +104,15 @@ impl Scopes {
         if self.all.insert(scope, new).is_none() {
             self.bytes += weight_bytes(scope.bytes());
         }
-        if rules == Rules::OneQueue || self.all.len() == 1 {
+        if is_legacy || self.all.len() == 1 {
             self.find_oldest_renewal();
         }
     }
 
     /// Ends the recordings whose lifetime has passed. Returns their accounts.
     #[inline]
-    pub(super) fn expire(&mut self, at: Timestamp, rules: Rules) -> Vec<Account> {
-        self.end_older(LIFETIME_MS, at, if rules == Rules::OneQueue { 0 } else { SWEEP_MS })
+    pub(super) fn expire(&mut self, at: Timestamp, is_legacy: bool) -> Vec<Account> {
+        self.end_older(LIFETIME_MS, at, if is_legacy { 0 } else { SWEEP_MS })
     }
 
     /// Ends the recordings that no watcher has renewed in time. Returns their accounts.

@@ -7,7 +7,7 @@ use proto::time::Mono;
 use proto::watch::UNUSED_MS;
 use std::time::Duration;
 
-/// Two changes fit under the rules of protocol 13.
+/// Two changes fit under the original rules.
 const SMALL: u64 = 400;
 
 fn history(rules: Rules) -> ChangeHistory {
@@ -38,7 +38,7 @@ fn readable_after(history: &ChangeHistory, text: &str) -> u64 {
 
 #[test]
 fn a_dropped_change_affects_only_its_scopes() {
-    let mut history = history(Rules::OneQueue);
+    let mut history = history(Rules::Original);
     history.renew(&[prefix("quiet")], Timestamp(1), SMALL);
     history.renew(&[prefix("busy")], Timestamp(2), SMALL);
     for at in 3..9 {
@@ -52,15 +52,15 @@ fn a_dropped_change_affects_only_its_scopes() {
 
 #[test]
 fn the_largest_scope_loses_its_changes_also_in_a_restored_history() {
-    let mut first = history(Rules::OneQueue);
+    let mut first = history(Rules::Original);
     first.renew(&[prefix(""), prefix("quiet")], Timestamp(1), 2_000);
     first.push(deletion("quiet", 2));
-    first.use_accounts();
+    first.adopt(Rules::CURRENT);
     for at in 3..50 {
         first.push(deletion("busy", at));
     }
     let stored: StoredChangeHistory = postcard::from_bytes(&postcard::to_vec(&first).unwrap()).unwrap();
-    let mut second = stored.restore(Some(first.accounts())).unwrap();
+    let mut second = stored.restore(Rules::CURRENT, first.accounts()).unwrap();
     for history in [&mut first, &mut second] {
         for at in 50..100 {
             history.push(deletion("busy", at));
@@ -73,7 +73,7 @@ fn the_largest_scope_loses_its_changes_also_in_a_restored_history() {
 
 #[test]
 fn the_backlog_has_one_commit_of_any_size_for_a_limited_time() {
-    let mut history = history(Rules::Accounts);
+    let mut history = history(Rules::CURRENT);
     let period = Duration::from_millis(WATCH_BACKLOG_MS);
     history.renew(&[prefix("")], Timestamp(1), SMALL);
     history.limit_backlog(1_000, Mono::default());
@@ -98,9 +98,9 @@ fn the_backlog_has_one_commit_of_any_size_for_a_limited_time() {
 #[test]
 fn too_many_scopes_record_the_whole_database() {
     for (rules, max_bytes, room) in [
-        (Rules::OneQueue, 100_000, MIN_WATCH_SCOPES),
-        (Rules::Accounts, SMALL, MIN_WATCH_SCOPES),
-        (Rules::Accounts, 100_000, 500),
+        (Rules::Original, 100_000, MIN_WATCH_SCOPES),
+        (Rules::CURRENT, SMALL, MIN_WATCH_SCOPES),
+        (Rules::CURRENT, 100_000, 500),
     ] {
         let mut history = history(rules);
         for number in 0..2 * room {
@@ -114,7 +114,7 @@ fn too_many_scopes_record_the_whole_database() {
 
 #[test]
 fn unused_scopes_make_room_and_leave_their_changes_to_wider_ones() {
-    let mut history = history(Rules::Accounts);
+    let mut history = history(Rules::CURRENT);
     let late = Timestamp::from_wall_ms(UNUSED_MS + SWEEP_MS);
     let scopes: Vec<Scope> = (0..MIN_WATCH_SCOPES).map(|number| prefix(&number.to_string())).collect();
     history.renew(&scopes, Timestamp(1), 2_000);
@@ -127,7 +127,7 @@ fn unused_scopes_make_room_and_leave_their_changes_to_wider_ones() {
 
 #[test]
 fn a_recording_ends_unless_it_is_renewed() {
-    for (rules, delay_ms) in [(Rules::OneQueue, 0), (Rules::Accounts, SWEEP_MS)] {
+    for (rules, delay_ms) in [(Rules::Original, 0), (Rules::CURRENT, SWEEP_MS)] {
         let mut history = history(rules);
         let at = Timestamp::from_wall_ms;
         for (text, ms) in [("a", 0), ("b", 0), ("b", delay_ms + 5)] {

@@ -4,7 +4,7 @@
 //! keeps dropped changes for a few seconds. This is not replicated state, and does not count toward
 //! the memory limit, so that it evicts nothing.
 
-use super::{ChangeHistory, Rules};
+use super::ChangeHistory;
 use crate::limits::WATCH_BACKLOG_MS;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_WATCH_BACKLOG_BYTES;
@@ -54,7 +54,7 @@ impl ChangeHistory {
     /// Forgets the oldest commits while the backlog is too large, and those up to a time.
     pub(super) fn trim_backlog(&mut self, up_to: Option<Timestamp>) {
         while let Some((at, _)) = self.changes.backlog_times()
-            && (self.rules == Rules::OneQueue
+            && (self.is_legacy()
                 || Some(at) <= up_to
                 || self.changes.backlog_bytes().1 > self.backlog.max_bytes)
         {

@@ -23,7 +23,7 @@ mod independent_replies;
 mod request_ids;
 
 pub(crate) use independent_replies::IndependentReplies;
-pub(crate) use request_ids::StoredQuotaState;
+pub(crate) use request_ids::StoredWindows;
 pub(crate) use request_ids::{IdState, RequestIds};
 
 use crate::limits::MAX_DEDUP_REPLY_BYTES;

@@ -113,10 +113,7 @@ impl ShardMachine {
     pub fn past_of(&self, keys: &[&Bytes], time: Timestamp) -> PastState {
         let mut state = ShardState::sparse(Timestamp::ZERO);
         let mut arbitration = self.arbitration.without_keys();
-        if self.state.records_births() {
-            state.record_births();
-            state.use_kinds_of(&self.state);
-        }
+        state.set_rules(self.rules());
         state.hold_expiry(self.state.holds_expiry());
         let mut is_locked = false;
         for key in keys {
@@ -185,7 +182,7 @@ mod tests {
 
     impl Log {
         fn with(lines: &[&str]) -> Log {
-            let mut log = Log(StateMachine::shard(slot_of(&KEY), 1));
+            let mut log = Log(StateMachine::before_log(slot_of(&KEY), 1));
             log.prepare(1, lines);
             log.commit(2, 3);
             log

@@ -1,14 +1,14 @@
 //! Code that only applies the entries of earlier protocols.
 //!
-//! `transaction_replies` is for protocol 16 and earlier. The other modules are for protocol 13 and
-//! earlier. No node proposes such entries, but a log may still have them, and they keep their
-//! effect. The simulator does not reach that code. `tests/released_entries.rs` and
-//! `tests/rules/stored_transactions.rs` cover it.
+//! No node of a new cluster proposes such entries, but a log may still have them, and they keep
+//! their effect. `rules` takes a shard from one version of the rules to the next.
+//! `transaction_replies` is for protocol 16 and earlier, and the other modules are for protocol 13
+//! and earlier. `tests/released_entries.rs` and `tests/rules/stored_transactions.rs` cover them.
 //!
-//! The other rules of those protocols are branches within their successors. They apply to a shard
-//! before its first quota (`bookkeeping`, `dedup::request_ids`, `change_history`), and to tentative
-//! writes without details (`arbitration::legacy`).
+//! Arbitration, request IDs, filters and the history of changes have their own modules of this
+//! name, because those need their private state.
 
 pub(crate) mod changes;
+mod rules;
 pub(crate) mod transaction_replies;
 pub(crate) mod two_phase;

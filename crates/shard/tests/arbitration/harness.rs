@@ -12,7 +12,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, Slot};
 use proto::limits::SLOT_COUNT;
 use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
-use proto::log::lifetime::{Details, Supplied};
+use proto::log::lifetime::Supplied;
 use proto::log::tentative::{Dot, Dots, Heard, Operation, Origin, SupersedeReason, Watermark};
 use proto::ops::{HashRead, KeyWrite, Read, SetRead, StringRead, StringWrite, Write};
 use proto::peer::quota::Quota;
@@ -71,7 +71,7 @@ pub(super) fn operation(node: u64, number: u64, time_ms: u64, text: &str) -> Ope
 
 /// Sets what a write's node knew about the log.
 pub(super) fn hearing(heard: Heard, operation: Operation) -> Operation {
-    Operation { details: Some(Box::new(Details { heard: Some(heard), ..Details::default() })), ..operation }
+    Operation { heard, ..operation }
 }
 
 pub(super) fn request_id(number: u64) -> Option<ClientRequestId> {
@@ -84,7 +84,7 @@ pub(super) fn first_quota() -> LogEntry {
 }
 
 fn empty_machine() -> StateMachine {
-    StateMachine::shard(Slot(0), SLOT_COUNT).with_initial_members((1..=REPLICAS).map(NodeId).collect())
+    StateMachine::before_log(Slot(0), SLOT_COUNT).with_initial_members((1..=REPLICAS).map(NodeId).collect())
 }
 
 pub(super) struct Shard {
@@ -173,9 +173,13 @@ impl Shard {
             return legacy::accept(operation, protocol);
         }
         let seen = operation.seen.max(self.began);
-        let heard = operation.heard().unwrap_or(Heard { time: seen, is_live: false });
+        let heard = if operation.heard == Heard::default() {
+            Heard { time: seen, is_live: false }
+        } else {
+            operation.heard
+        };
         assert!(operation.time > seen.max(heard.time), "an origin's clock is ahead of all that it knows");
-        let details = if operation.write.as_plain_set().is_some() {
+        let (details, renewal) = if operation.write.as_plain_set().is_some() {
             origin::details_of_plain_set()
         } else if seen >= self.now() {
             origin::details(self.shard(), unresolved.iter(), operation)
@@ -184,10 +188,10 @@ impl Shard {
             let replica = replica.as_shard().expect("it is a shard");
             origin::details(replica, self.resolved.iter().chain(unresolved), operation)
         };
-        let details = Some(Box::new(Details { heard: Some(heard), ..details }));
+
         let fingerprint = origin::fingerprint(&operation.write);
         let client = operation.client.clone().map(|id| ClientRequestId { fingerprint, ..id });
-        Operation { seen, client, details, ..operation.clone() }
+        Operation { seen, client, details, heard, renewal, ..operation.clone() }
     }
 
     fn replica_at(&self, time: Timestamp) -> StateMachine {
@@ -206,17 +210,17 @@ impl Shard {
             return verdict;
         }
         // The leader proposes it again, after no holder has supplied the expired value.
-        operation.details.as_mut().expect("it has a lifetime").copy = Some(Supplied::Nothing);
+        operation.details.copy = Some(Supplied::Nothing);
         self.resolve(&operation)
     }
 
     /// Resolves a write exactly as it is given.
     pub(super) fn resolve(&mut self, operation: &Operation) -> Verdict {
         if self.rules == Rules::Current {
-            assert_eq!(self.shard().arbitration().rules(), Versions::OURS.newest);
-            assert!(operation.has_parts(), "a legacy resolver would get {operation:?}");
+            assert_eq!(self.shard().rules().version(), Versions::OURS.newest);
+            assert!(!operation.is_legacy(), "a legacy resolver would get {operation:?}");
         }
-        let entry = LogEntry::Tentative { proposed: operation.time, operation: operation.clone() };
+        let entry = LogEntry::Tentative { proposed: operation.time, operation: Box::new(operation.clone()) };
         let Applied::Tentative { verdict, at, .. } = self.enter(&entry) else { panic!("{entry:?}") };
         assert_eq!(at, self.now());
         if !matches!(verdict, Verdict::Repeated | Verdict::TooEarly | Verdict::LacksCopy) {
@@ -318,7 +322,7 @@ pub(super) fn superseded_by_strong(verdict: Verdict) -> bool {
 #[test]
 fn the_current_rules_run_the_rule_of_parts() {
     let mut shard = Shard::new(Rules::Current);
-    assert!(shard.shard().arbitration().has_exact_replies());
+    assert_eq!(shard.shard().rules(), proto::peer::versions::Rules::CURRENT);
     assert_eq!(shard.shard().filters().promises().count(), REPLICAS as usize);
     let seen = shard.strong("HSET h seen v");
     shard.strong("HSET h unseen v");

@@ -2,14 +2,13 @@
 //!
 //! Stored logs still have such entries, so these results never change.
 
-use super::harness::{
-    Rules, Shard, dot, dots, field, first_quota, get, hearing, ms, operation, origin, write,
-};
+use super::harness::{Rules, Shard, dot, dots, field, first_quota, get, ms, operation, origin, write};
 use super::retries::{after_retry, follower_of_retry};
 use super::strong_marks::{fields_won, restored_with_marks};
 use proto::hlc::Timestamp;
 use proto::log::entry::LogEntry;
 use proto::log::tentative::{Dots, Operation, SupersedeReason, Watermark};
+use proto::peer::versions;
 use proto::peer::versions::Versions;
 use proto::values::reply::Reply;
 use shard::arbitration::Verdict;
@@ -28,9 +27,9 @@ pub(super) fn begin_log(shard: &mut Shard, protocol: u8) {
 /// form of protocol 15, in which it has found no value.
 pub(super) fn accept(operation: &Operation, protocol: u8) -> Operation {
     if protocol < 14 {
-        return Operation { details: None, ..operation.clone() };
+        return operation.clone().into_legacy(versions::Rules::Original);
     }
-    hearing(operation.heard().unwrap_or_default(), operation.clone())
+    operation.clone().into_legacy(versions::Rules::MixedLevels)
 }
 
 #[test]
@@ -116,7 +115,7 @@ fn under_the_rules_of_protocol_14_only_the_times_decide() {
 #[test]
 fn a_write_of_protocol_14_keeps_its_rules() {
     let mut shard = after_retry(Rules::Legacy(15));
-    shard.resolve(&Operation { details: None, ..follower_of_retry(4) });
+    shard.resolve(&follower_of_retry(4).into_legacy(versions::Rules::Original));
     assert_eq!(shard.get("k").unwrap(), "retried");
 }
 

@@ -20,8 +20,8 @@ pub(super) fn fingerprint(write: &Write) -> Option<Fingerprint> {
 }
 
 /// A `SET` without options needs no trial.
-pub(super) fn details_of_plain_set() -> Details {
-    Details { removes: true, renewal: Some(Renewal::None), ..Details::default() }
+pub(super) fn details_of_plain_set() -> (Details, Renewal) {
+    (Details { removes: true, ..Details::default() }, Renewal::None)
 }
 
 /// Tries a write on what its origin sees: this replica, with those of the `others` that it holds.
@@ -29,7 +29,7 @@ pub(super) fn details<'a>(
     replica: &ShardMachine,
     others: impl Iterator<Item = &'a Operation>,
     operation: &Operation,
-) -> Details {
+) -> (Details, Renewal) {
     let write = &operation.write;
     let key = single_key(write).expect("a weak write has one key");
     let is_due = write.deadline_ms().is_some_and(|at_ms| at_ms <= operation.time.wall_ms());
@@ -58,14 +58,15 @@ pub(super) fn details<'a>(
     let renews = write.changes_only_expiry() && found.is_some();
     let found = if write.replaces_value() { None } else { found };
     let until_ms = after.unwrap_or(found.and_then(|found| found.expires_at_ms));
-    Details {
+    let details = Details {
         lifetime: Lifetime { until_ms, renewed_by: None },
         found,
         removes: removes || shortens,
-        renewal: Some(if renews { Renewal::Unconditional } else { Renewal::None }),
+
         reply: (write.changes_only_expiry() && operation.client.is_some()).then_some(reply),
         ..Details::default()
-    }
+    };
+    (details, if renews { Renewal::Unconditional } else { Renewal::None })
 }
 
 /// A state with the key as the origin sees it just before the write.

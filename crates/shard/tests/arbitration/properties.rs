@@ -102,16 +102,11 @@ impl Origins {
         *number += 1;
         *time = (*time + 1).max(self.clock.saturating_sub(older)).max(seen.wall_ms() + 1);
         let operation = Operation {
-            dot: dot(node, *number),
-            predecessor,
-            time: ms(*time),
             seen,
             held: if sees_others { marks.clone() } else { Dots::NONE },
             dep_hlc: Timestamp(now.0 / 2),
             dots: if carries { marks } else { Dots::NONE },
-            client: None,
-            details: None,
-            write,
+            ..Operation::new(dot(node, *number), predecessor, ms(*time), write)
         };
         if is_live { hearing(Heard { time: seen, is_live }, operation) } else { operation }
     }

@@ -110,7 +110,7 @@ impl CommitTimes {
             let (Some(key), Some(applied)) = (keys.get(&fate.dot), fate.by) else { continue };
             let committed = self.position(key, applied, false);
             fate.by = Some(committed);
-            // Under the rules of protocol 14, it lost to the outcome's entry. Its origin's log may
+            // Without the commit time, it lost to the outcome's entry. Its origin's log may
             // have passed the commit time while the key was still locked.
             fate.seen = fate.seen.map(|seen| if seen < applied { seen.min(committed - 1) } else { seen });
         }

@@ -220,7 +220,7 @@ mod tests {
 
     fn entry(index: u64, number: u64, verdict: Verdict) -> AppliedEntry {
         let operation = operation(number);
-        let entry = LogEntry::Tentative { proposed: Timestamp(60), operation };
+        let entry = LogEntry::Tentative { proposed: Timestamp(60), operation: Box::new(operation) };
         AppliedEntry {
             group: GroupId(2),
             index: LogIndex(index),
@@ -275,7 +275,7 @@ mod tests {
         let applied = |number: u64, time: u64| {
             let mut applied = entry(6 + number, number, Verdict::Applied);
             let operation = Operation { time: Timestamp(time), ..operation(number) };
-            let brought = LogEntry::Tentative { proposed: Timestamp(60), operation };
+            let brought = LogEntry::Tentative { proposed: Timestamp(60), operation: Box::new(operation) };
             applied.data = Some(postcard::to_vec(&brought).unwrap().into());
             applied
         };

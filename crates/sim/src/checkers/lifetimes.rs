@@ -142,7 +142,7 @@ fn replaces(write: &Write) -> bool {
 fn is_unmet(operation: &Operation, change: &Change) -> bool {
     let is_stray = operation.found().is_none() && change.before == change.after;
     let is_alone = operation.writes().all(Write::changes_only_expiry);
-    is_alone && (is_stray && operation.has_parts() || is_unmet_condition(&operation.write, change))
+    is_alone && (is_stray || is_unmet_condition(&operation.write, change))
 }
 
 fn is_unmet_condition(write: &Write, change: &Change) -> bool {
@@ -152,9 +152,8 @@ fn is_unmet_condition(write: &Write, change: &Change) -> bool {
 /// Whether a write asks for this expiry. Its lifetime differs from its own deadline if its origin
 /// has found no key, or if a later `EXPIRE NX` has moved it.
 fn asks_for(operation: &Operation, expires_at_ms: Option<u64>) -> bool {
-    let lifetime = operation.lifetime().unwrap_or_default();
-    let has_own = operation.has_parts() && lifetime.renewed_by.is_none();
-    let own = if has_own { operation.writes().last() } else { None };
+    let lifetime = operation.lifetime();
+    let own = if lifetime.renewed_by.is_none() { operation.writes().last() } else { None };
     expires_at_ms == lifetime.until_ms || own.is_some_and(|write| write.deadline_ms() == expires_at_ms)
 }
 
@@ -273,14 +272,14 @@ impl Key {
         let names_elements = |write: &Write| matches!(write, Write::Hash(_)) || removes_by_name(write);
         let keeps_expiry =
             before.as_ref().zip(after.as_ref()).is_none_or(|(a, b)| a.expires_at_ms == b.expires_at_ms);
-        let is_intact = if operation.has_parts() {
+        let is_intact = if !operation.is_legacy() {
             let followed = follows(operation, change.at);
             let is_rivals = |element: &Element| {
                 self.added.get(element).is_some_and(|it| it.is_strong && it.at > followed)
             };
             // An expiry that found no key at its origin has a deadline, but no lifetime.
             let now_ms = change.at.wall_ms();
-            let has_ended = operation.lifetime().is_some_and(|it| it.is_over_at(now_ms))
+            let has_ended = operation.lifetime().is_over_at(now_ms)
                 || operation.unforeseen_deadline_ms().is_some_and(|ms| ms <= now_ms);
             let keeps_elements =
                 !old.difference(new).any(is_rivals) || operation.writes().any(names_elements) || has_ended;
@@ -302,15 +301,14 @@ impl Key {
     ) -> Result<(), Broken> {
         let Change { at, before, after, old, new } = change;
         let own = added_by(operation.writes());
-        let lifetime = operation.lifetime().unwrap_or_default();
+        let lifetime = operation.lifetime();
         let added = own.iter().filter(|element| new.contains(element) && !old.contains(element)).count();
         require(verdict == Verdict::Applied || added == 0, ONCE, "it has an effect despite its verdict")?;
         let can_lose = self.strong > Timestamp::ZERO || self.has_removals;
         match verdict {
             Verdict::Applied if is_unmet(operation, change) => {
                 // A later renewal may have extended its lifetime, and it then restores the value.
-                let is_restored = operation.has_parts()
-                    && before.is_none()
+                let is_restored = before.is_none()
                     && lifetime.renewed_by.is_some()
                     && after.as_ref().is_some_and(|it| it.expires_at_ms == lifetime.until_ms);
                 require(before == after || is_restored, LIFETIME, "it ignores its condition")
@@ -319,9 +317,7 @@ impl Key {
                 // The rule of parts lets it lose a field that a rival has overwritten. The oracle
                 // checks that there was such a rival.
                 let shared = added_by(operation.writes().filter(|it| assigns_shared_field(it)));
-                let may_lose = |it: &Element| {
-                    operation.has_parts() && (shared.contains(it) || self.deleted_fields.contains(it))
-                };
+                let may_lose = |it: &Element| shared.contains(it) || self.deleted_fields.contains(it);
                 let is_whole = own.iter().all(|it| new.contains(it) && !old.contains(it) || may_lose(it));
                 require(added == 0 || is_whole, "a weak transaction is atomic", "a part is lost")?;
                 let is_its_value = operation.found().is_some_and(|found| found.born_ms == self.began_ms);
@@ -331,7 +327,7 @@ impl Key {
                     LIFETIME,
                     "it counts in a later value",
                 )?;
-                let spares = operation.has_parts() && !old.is_disjoint(new);
+                let spares = !old.is_disjoint(new);
                 let created = if continues || spares { None } else { after.as_ref() };
                 let is_followed = |time: Timestamp| operation.seen < time && time <= follows(operation, *at);
                 let follows_deletion = is_followed(self.deleted) || is_followed(self.emptied);
@@ -357,7 +353,7 @@ impl Key {
                         || Some(end_ms) == rivals_ms
                 };
                 let is_kept = |end_ms: Option<u64>| {
-                    operation.has_parts() && follows_parts(end_ms)
+                    follows_parts(end_ms)
                         || self.renewals.iter().filter(is_newer).any(|(_, ms)| *ms == end_ms)
                 };
                 let differs = created
@@ -399,7 +395,7 @@ impl Key {
     /// Records the first attempt of a tentative write. Returns the elements that it has lost.
     fn tentative(&mut self, operation: &Operation, verdict: Verdict, change: &Change) -> Vec<Element> {
         let own = added_by(operation.writes());
-        let lifetime = operation.lifetime().unwrap_or_default();
+        let lifetime = operation.lifetime();
         let writes: Vec<&Write> = operation.writes().collect();
         let is_over = lifetime.is_over_at(change.at.wall_ms());
         let mut lost: Vec<Element> = Vec::new();

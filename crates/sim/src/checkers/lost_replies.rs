@@ -43,9 +43,8 @@ impl LostReplies {
                 self.note_attempt(entry, operation);
                 if self.since.get(&entry.group).is_some_and(|since| *since < entry.at)
                     && let Some(time) = self.missed_by(operation)
-                    && let Some(heard) = operation.details.as_mut().and_then(|details| details.heard.as_mut())
                 {
-                    heard.time = time;
+                    operation.heard.time = time;
                     entry.data = postcard::to_vec(&decoded).ok().map(Bytes::from);
                 }
             }
@@ -67,7 +66,7 @@ impl LostReplies {
 
     /// The latest first attempt that a write follows only through a retry.
     fn missed_by(&self, operation: &Operation) -> Option<Timestamp> {
-        let heard = operation.heard()?.time;
+        let heard = operation.heard.time;
         if heard < operation.seen {
             return None;
         }

@@ -17,18 +17,18 @@ pub(super) fn holds(operation: &Operation, dot: Dot) -> bool {
 /// For a live write, the end of its millisecond, and the time from which it is no longer prompt.
 pub(super) fn promptness(operation: &Operation) -> Option<(Timestamp, Timestamp)> {
     let after = |span_ms| Timestamp::from_wall_ms(operation.time.wall_ms() + span_ms);
-    operation.heard()?.is_live.then(|| (Timestamp(after(1).0 - 1), after(PROMPT_MS)))
+    operation.heard.is_live.then(|| (Timestamp(after(1).0 - 1), after(PROMPT_MS)))
 }
 
 /// A write that is resolved at this time follows all commits up to the result.
 pub(super) fn follows(operation: &Operation, at: Timestamp) -> Timestamp {
     let own = promptness(operation).filter(|(_, until)| at < *until).map(|(own, _)| own);
-    own.into_iter().chain(operation.heard().map(|heard| heard.time)).fold(operation.seen, Timestamp::max)
+    own.unwrap_or_default().max(operation.heard.time).max(operation.seen)
 }
 
 /// A write that is resolved at this time follows all compacted commits up to the result. Against
 /// those, the rest of its millisecond does not count.
 pub(super) fn follows_compacted(operation: &Operation, at: Timestamp) -> Timestamp {
-    let heard = operation.heard().map_or(operation.seen, |heard| heard.time.max(operation.seen));
+    let heard = operation.heard.time.max(operation.seen);
     follows(operation, at).min(heard.max(operation.time))
 }

@@ -53,7 +53,7 @@ impl Resolved {
     /// The first attempt of a write whose key stays absent.
     pub(super) fn of(operation: &Operation, entry: &AppliedEntry) -> Resolved {
         let Decision { dot, at, verdict } = entry.decision.expect("the entry has resolved the write");
-        let details = operation.details.as_ref();
+
         Resolved {
             dot,
             verdict,
@@ -64,8 +64,8 @@ impl Resolved {
             found: operation.found(),
             renewed_until_ms: renewed_until_ms(operation),
             sets_expiry: operation.writes().any(Write::changes_only_expiry),
-            removes: details.is_some_and(|details| details.removes),
-            copy: match details.and_then(|details| details.copy.as_ref()) {
+            removes: operation.details.removes,
+            copy: match &operation.details.copy {
                 None => Supply::Unneeded,
                 Some(Supplied::Nothing) => Supply::Lacking,
                 Some(Supplied::Value(copy)) => Supply::AsOf(copy.as_of.wall_ms()),
@@ -86,7 +86,7 @@ impl Resolved {
 /// The end of a write's lifetime. If another origin has moved it, the write's own expiry counts:
 /// its origin may never learn of that renewal, which is checked with the elements that it found.
 fn renewed_until_ms(operation: &Operation) -> Option<u64> {
-    let lifetime = operation.lifetime()?;
+    let lifetime = operation.lifetime();
     let is_moved_by_another = lifetime.renewed_by.is_some_and(|(_, by)| by.origin != operation.dot.origin);
     match operation.writes().rfind(|write| write.changes_only_expiry()) {
         Some(Write::Key(KeyWrite::ExpireAt { at_ms, .. })) if is_moved_by_another => {

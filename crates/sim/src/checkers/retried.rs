@@ -29,8 +29,7 @@ impl Retried {
     pub(super) fn applied(&mut self, operation: &Operation, has_reply: bool) -> Timestamp {
         let Some(key) = single_key(&operation.write) else { return operation.time };
         let Attempts { first, retries } = self.keys.entry(key.clone()).or_default();
-        let followed =
-            retries.iter().filter(|(dot, _)| operation.heard().is_some() && holds(operation, *dot));
+        let followed = retries.iter().filter(|(dot, _)| holds(operation, *dot));
         let time = followed.map(|(_, time)| *time).fold(operation.time, Timestamp::max);
         if has_reply && let Some(id) = &operation.client {
             match first.get(id) {
@@ -46,8 +45,8 @@ impl Retried {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::log::lifetime::Details;
-    use proto::log::tentative::{Heard, Origin};
+
+    use proto::log::tentative::Origin;
     use proto::ops::{KeyWrite, Write};
 
     #[test]
@@ -58,7 +57,7 @@ mod tests {
             let delete = Write::Key(KeyWrite::Del { keys: vec!["k".into()] });
             let operation = Operation {
                 client: Some(ClientRequestId::new("c", request)),
-                details: Some(Box::new(Details { heard: Some(Heard::default()), ..Details::default() })),
+
                 ..Operation::new(dot, number - 1, Timestamp(time), delete)
             };
             retried.applied(&operation, true).0

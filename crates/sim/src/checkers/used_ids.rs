@@ -51,7 +51,7 @@ impl UsedIds {
     /// Records a tentative write that was resolved at this time.
     pub(super) fn tentative(&mut self, operation: &Operation, verdict: Verdict, at: Timestamp) -> Attempt {
         let Some(id) = &operation.client else { return Attempt::First };
-        if self.used.contains(id) || operation.details.as_ref().is_some_and(|details| details.is_repeat) {
+        if self.used.contains(id) || operation.details.is_repeat {
             return Attempt::Duplicate;
         }
         match verdict {

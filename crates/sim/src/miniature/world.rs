@@ -83,7 +83,7 @@ impl Miniature {
     pub(super) fn new(planted: Planted, quota: Quota) -> Miniature {
         let machine = || {
             let members = (0..3).map(|node| origin_of(node).node).collect();
-            StateMachine::shard(slot_of(KEY.as_bytes()), 1)
+            StateMachine::before_log(slot_of(KEY.as_bytes()), 1)
                 .with_planted(planted)
                 .with_initial_members(members)
         };
@@ -209,12 +209,17 @@ impl Miniature {
         };
         let copy = Some(found.map(copy).map_or(Supplied::Nothing, |copy| Supplied::Value(Box::new(copy))));
         let heard = Heard { time: seen.max(node.heard), is_live: !self.is_cut_off[at] };
-        let heard = Some(if draft.removes_range { Heard::default() } else { heard });
+        let heard = if draft.removes_range { Heard::default() } else { heard };
         node.numbered += 1;
         let first =
             Operation::new(Dot { origin, number: node.numbered }, node.numbered - 1, time, draft.write);
-        let operation =
-            Operation { seen, details: Some(Box::new(Details { heard, copy, ..draft.details })), ..first };
+        let operation = Operation {
+            seen,
+            heard,
+            renewal: draft.renewal,
+            details: Details { copy, ..draft.details },
+            ..first
+        };
         if operation.is_renewal() {
             let unsent = &node.held[node.sent..];
             node.renewals
@@ -229,7 +234,7 @@ impl Miniature {
         let key = key();
         let node = &self.nodes[at];
         let now = Timestamp::from_wall_ms(self.now_ms);
-        let lifetime = |it: &Operation| node.renewals.moved(&key, it.dot).or(it.lifetime());
+        let lifetime = |it: &Operation| node.renewals.moved(&key, it.dot).unwrap_or(it.lifetime());
         let writes: Vec<_> = node
             .held
             .iter()
@@ -263,7 +268,7 @@ impl Miniature {
             };
             let write = Weak {
                 operation,
-                lifetime: lifetime.unwrap_or_default(),
+                lifetime,
                 copy,
                 now,
                 log_time: node.replica.last(),
@@ -331,12 +336,10 @@ impl Miniature {
             let node = &mut self.nodes[at];
             let Some(mut operation) = node.held.get(node.sent).cloned() else { return };
             node.sent += 1;
-            if let Some((details, lifetime)) =
-                operation.details.as_mut().zip(node.renewals.moved(&key(), operation.dot))
-            {
-                details.lifetime = lifetime;
+            if let Some(lifetime) = node.renewals.moved(&key(), operation.dot) {
+                operation.details.lifetime = lifetime;
             }
-            self.append(|proposed| LogEntry::Tentative { proposed, operation });
+            self.append(|proposed| LogEntry::Tentative { proposed, operation: Box::new(operation) });
         }
     }
 

@@ -16,7 +16,7 @@ impl ShardState {
         let last = slots().max().unwrap_or(self.first.0);
         let mut excerpt = ShardState::new(Slot(first), last - first + 1);
         excerpt.shared_names = SharedNames::off();
-        excerpt.use_kinds_of(self);
+        excerpt.rules = self.rules;
         excerpt.last = self.last;
         excerpt.births = self.births;
         excerpt.holds_expiry = self.holds_expiry;
@@ -85,10 +85,10 @@ impl ShardState {
 
     /// Like [`ShardState::overlay`], without the items and fields that expire by this time.
     pub fn overlay_at(&self, at: Timestamp) -> ShardState {
-        let mut copy = if self.has_exact_replies() {
-            self.overlay_with(self.field_expiries.up_to(self.expired_by_ms(at.max(self.last))))
-        } else {
+        let mut copy = if self.has_legacy_field_expiry() {
             self.overlay()
+        } else {
+            self.overlay_with(self.field_expiries.up_to(self.expired_by_ms(at.max(self.last))))
         };
         for (due_ms, slot, position, _) in self.expiry.due_by(self.expired_by_ms(at)) {
             let due = keys_at(self.slot(Slot(slot)), position)
@@ -99,7 +99,7 @@ impl ShardState {
         }
         let limit = MAX_FIELDS_EXPIRED_AT_ONCE;
         copy.remove_fields(&self.field_expiries.due_by(self.expired_by_ms(at), limit), at, limit);
-        if self.has_exact_replies() {
+        if !self.has_legacy_field_expiry() {
             // This hides the other fields.
             copy.advance(at.max(self.last));
         }

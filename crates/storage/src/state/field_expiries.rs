@@ -7,7 +7,7 @@
 //! Invariant: the index contains each hash with an expiring field once, under its earliest expiry.
 //! That of an overlay starts with only the hashes that have a due field.
 
-use super::{Blob, Collection, Expired, Hash, ItemRef, Kinds, ShardState};
+use super::{Blob, Collection, Expired, Hash, ItemRef, ShardState};
 use proto::hlc::Timestamp;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use std::collections::BTreeSet;
@@ -50,13 +50,10 @@ impl ShardState {
         self.field_expiries.0.first().map(|(at_ms, _)| *at_ms)
     }
 
-    /// The fields with an expiry up to this millisecond are hidden. Entries before protocol 17 saw
-    /// every stored field, so a state that follows their rules hides none. A sparse state that has
-    /// not been given the rules of any log is only shown to readers.
+    /// The fields with an expiry up to this millisecond are hidden.
     #[inline]
     pub fn hides_fields_by_ms(&self) -> u64 {
-        let hides = self.has_exact_replies() || self.is_sparse && self.kinds == Kinds::First;
-        if hides { self.expired_by_ms(self.last) } else { 0 }
+        if self.has_legacy_field_expiry() { 0 } else { self.expired_by_ms(self.last) }
     }
 
     /// Whether a key's stored hash has hidden fields.
@@ -86,7 +83,7 @@ impl ShardState {
 
     /// How many fields a copy removes at once. Where the others are hidden, it need not remove all.
     pub(super) fn copy_sweep_limit(&self) -> usize {
-        if self.has_exact_replies() { MAX_FIELDS_EXPIRED_AT_ONCE } else { usize::MAX }
+        if self.has_legacy_field_expiry() { usize::MAX } else { MAX_FIELDS_EXPIRED_AT_ONCE }
     }
 
     /// Removes up to `limit` expired fields. Returns the affected hashes, each with its previous

@@ -81,7 +81,7 @@ mod tests {
     }
 
     fn ordered(names: &[&[u8]]) -> Hash {
-        let mut hash = Hash::created(true);
+        let mut hash = Hash::created(false);
         for name in names {
             assert!(hash.insert(name, b"v"));
         }
@@ -92,7 +92,7 @@ mod tests {
     fn a_hash_matches_a_vector_through_all_forms_and_snapshots() {
         for longest in [10, 3_000] {
             let mut rng = Random::new(longest as u64);
-            let mut hash = Hash::created(true);
+            let mut hash = Hash::created(false);
             let mut model: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
             for step in 0..3_000 {
                 let name = rng.index(500).to_string().into_bytes();
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn a_hash_permanently_loses_its_order_with_its_513th_field() {
-        let mut hash = Hash::created(true);
+        let mut hash = Hash::created(false);
         let mut plain = Hash::default();
         for number in 0..513_u32 {
             assert_ne!(item(&hash).digest(b"k"), item(&plain).digest(b"k"));

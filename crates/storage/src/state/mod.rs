@@ -51,6 +51,7 @@ mod item_pages;
 mod item_tests;
 mod item_times;
 mod lazy_free;
+mod legacy;
 mod list;
 mod list_leaf;
 mod listing;
@@ -137,6 +138,7 @@ use item_counts::ItemCounts;
 use past::Births;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
+use proto::peer::versions::Rules;
 use proto::values::slots::slot_of;
 use shared_names::{SharedNames, held_by};
 use std::sync::Arc;
@@ -183,18 +185,6 @@ enum Kept {
     BirthAndExpiry,
 }
 
-/// The kinds of items that writes produce. The rules of a shard's log determine them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kinds {
-    First,
-    /// See [`ShardState::use_later_kinds`].
-    Later,
-    /// See [`ShardState::allow_large_values`].
-    Large,
-    /// See [`ShardState::use_exact_replies`].
-    Exact,
-}
-
 /// The data of one shard: a range of slots.
 #[derive(Clone, Debug)]
 pub struct ShardState {
@@ -213,7 +203,7 @@ pub struct ShardState {
     /// Whether the only element of `slots` holds the keys of all slots.
     is_sparse: bool,
     births: Births,
-    kinds: Kinds,
+    rules: Rules,
     /// See [`ShardState::hold_expiry`].
     holds_expiry: bool,
 }
@@ -235,55 +225,26 @@ impl ShardState {
             work: 0,
             is_sparse: false,
             births: Births::default(),
-            kinds: Kinds::First,
+            rules: Rules::CURRENT,
             holds_expiry: false,
         }
     }
 
-    /// Gives all values that are created from now on a time of birth.
-    pub fn record_births(&mut self) {
-        self.births.record();
+    /// The rules by which writes change it.
+    #[inline]
+    pub fn rules(&self) -> Rules {
+        self.rules
     }
 
-    /// Makes writes produce the kinds of items that logs of peer protocol 13 never do: hashes that
-    /// keep the insertion order of their fields, and long strings (`text`).
-    pub fn use_later_kinds(&mut self) {
-        self.kinds = self.kinds.max(Kinds::Later);
+    /// Follows other rules from now on: those of a log, or of the state of which it is a copy.
+    pub fn set_rules(&mut self, rules: Rules) {
+        self.rules = rules;
     }
 
-    /// Whether [`ShardState::use_later_kinds`] was called.
-    pub fn uses_later_kinds(&self) -> bool {
-        self.kinds >= Kinds::Later
-    }
-
-    /// Also lets it keep large values in one piece, and lets commands return them.
-    pub fn allow_large_values(&mut self) {
-        self.kinds = self.kinds.max(Kinds::Large);
-    }
-
-    /// Whether [`ShardState::allow_large_values`] was called.
-    pub fn allows_large_values(&self) -> bool {
-        self.kinds >= Kinds::Large
-    }
-
-    /// Also makes commands follow the rules of `Versions::EXACT_REPLIES`.
-    pub fn use_exact_replies(&mut self) {
-        self.kinds = Kinds::Exact;
-    }
-
-    /// Whether [`ShardState::use_exact_replies`] was called.
-    pub fn has_exact_replies(&self) -> bool {
-        self.kinds >= Kinds::Exact
-    }
-
-    /// Makes writes produce the same kinds of items as in another state.
-    pub fn use_kinds_of(&mut self, other: &ShardState) {
-        self.kinds = other.kinds;
-    }
-
-    /// Whether [`ShardState::record_births`] was called.
-    pub fn records_births(&self) -> bool {
-        self.births.are_recorded()
+    /// Like [`ShardState::set_rules`].
+    #[must_use]
+    pub fn with_rules(self, rules: Rules) -> ShardState {
+        ShardState { rules, ..self }
     }
 
     /// Gives new values this past until it is reset, which saves a [`ShardState::change_past`]
@@ -295,7 +256,7 @@ impl ShardState {
 
     #[inline]
     fn birth(&self, at: Timestamp) -> Past {
-        self.births.at(at)
+        if self.has_legacy_versions() { Past::NONE } else { self.births.at(at) }
     }
 
     /// An empty state at this time, for copies of keys of any slots. It is cheap to create, and
@@ -462,14 +423,14 @@ impl ShardState {
     /// Stores a new value. Copies the key.
     pub fn put(&mut self, key: &[u8], mut item: Item) {
         item.past = self.birth(item.version);
-        lengthen(&mut item.value, self.kinds >= Kinds::Later);
+        lengthen(&mut item.value, self.rules);
         self.put_with_past(key, item);
     }
 
     /// Stores the next version of a key's value, which keeps its time of birth.
     pub fn put_changed(&mut self, key: &[u8], mut item: Item) {
         item.past = self.birth(item.version);
-        lengthen(&mut item.value, self.kinds >= Kinds::Later);
+        lengthen(&mut item.value, self.rules);
         self.shared_names.hold(key, &mut item.value);
         self.store(key, item.view(), Kept::Birth);
     }
@@ -510,7 +471,7 @@ impl ShardState {
         at: Timestamp,
         expires_at_ms: Option<u64>,
     ) {
-        if value.len() <= proto::limits::MAX_VALUE_BYTES || !self.allows_large_values() {
+        if value.len() <= proto::limits::MAX_VALUE_BYTES || self.has_legacy_value_limit() {
             return self.put_string(key, value, at, expires_at_ms);
         }
         let large = Value::String(Text::adopt(value));
@@ -540,9 +501,9 @@ impl ShardState {
         expires_at_ms: Option<u64>,
         kept: Kept,
     ) {
-        let is_long = self.uses_later_kinds() && value.len() > CHUNK_BYTES;
-        let long =
-            is_long.then(|| if self.allows_large_values() { Text::large(value) } else { Text::long(value) });
+        let is_long = !self.has_legacy_values() && value.len() > CHUNK_BYTES;
+        let long = is_long
+            .then(|| if self.has_legacy_value_limit() { Text::long(value) } else { Text::large(value) });
         let long = long.map(Value::String);
         let value = long.as_ref().map_or(ValueRef::string(value), ValueRef::from);
         self.store(key, ItemRef::new(value, at, expires_at_ms, past), kept);
@@ -556,11 +517,12 @@ impl ShardState {
         let slot = slot_of(key);
         let expired_by_ms = self.expired_by_ms(self.last);
         let index = self.index(slot);
+        let keeps_birth = !self.has_legacy_versions();
         let content = Arc::make_mut(&mut self.slots[index]);
         self.sizes -= content.sizes();
         let old = content.replace(key, &mut item, |old, new| {
             let kept = if old.has_expired_by(expired_by_ms) { Kept::Nothing } else { kept };
-            if kept != Kept::Nothing && self.births.are_recorded() {
+            if kept != Kept::Nothing && keeps_birth {
                 new.past = self.births.after_write(old.past);
             }
             if kept == Kept::BirthAndExpiry {
@@ -610,7 +572,7 @@ impl ShardState {
             if edited != Edited::No {
                 item.version = at;
                 item.past = self.births.after_write(item.past);
-                lengthen(&mut item.value, self.kinds >= Kinds::Later);
+                lengthen(&mut item.value, self.rules);
             }
             if edited == Edited::Quietly {
                 item.set_modified_at(modified_at);
@@ -743,8 +705,10 @@ impl ShardState {
 
 /// Makes a written string long, if the state has long strings.
 #[inline]
-fn lengthen(value: &mut Value, uses_later_kinds: bool) {
-    if uses_later_kinds && let Value::String(text) = value {
+fn lengthen(value: &mut Value, rules: Rules) {
+    if !legacy::has_legacy_values(rules)
+        && let Value::String(text) = value
+    {
         text.lengthen();
     }
 }

@@ -217,7 +217,6 @@ fn a_slot_stores_hashes_with_more_lists_of_names_than_its_table_has() {
 fn compaction_moves_what_no_snapshot_shares_and_changes_nothing_else() {
     let mut rng = Random::new(9);
     let mut state = ShardState::new(slot_of(b"k"), 2);
-    state.use_later_kinds();
     for number in 0..400 {
         state.put(format!("{{k}}{number}").as_bytes(), item(&mut rng));
     }

@@ -75,21 +75,10 @@ impl Past {
 /// Which past the writes of a shard give to values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Births {
-    /// Logs of earlier releases produce no times of birth.
-    are_recorded: bool,
     next: Option<Past>,
 }
 
 impl Births {
-    pub(super) fn record(&mut self) {
-        self.are_recorded = true;
-    }
-
-    #[inline]
-    pub(super) fn are_recorded(self) -> bool {
-        self.are_recorded
-    }
-
     #[inline]
     pub(super) fn set_next(&mut self, past: Option<Past>) {
         self.next = past;
@@ -98,7 +87,7 @@ impl Births {
     /// The past of a value that is created at this time.
     #[inline]
     pub(super) fn at(self, at: Timestamp) -> Past {
-        if self.are_recorded { self.next.unwrap_or(Past::born_at(at.wall_ms())) } else { Past::NONE }
+        self.next.unwrap_or(Past::born_at(at.wall_ms()))
     }
 
     /// The past of a value's next version.

@@ -32,7 +32,7 @@ fn check<C: Collection>(
     let mut only_keys = ShardState::sparse(Timestamp(1));
     for number in 0..keys {
         let key = format!("{{k}}{number}").into_bytes();
-        let mut first = C::created(true);
+        let mut first = C::created(false);
         add(&mut first, 0, number * size);
         state.put(&key, Item::new(first.into_value(), at, None));
         only_keys.put_string(&key, b"", at, None);

@@ -1,7 +1,7 @@
 //! The content of a string value, in one of three forms.
 //!
 //! * A *plain* string is one byte string, and its digest is the hash of all of it. Strings of up to
-//!   1 KiB are plain, and so are all that entries of peer protocol 13 have written.
+//!   1 KiB are plain, and so are all of a state with legacy values (`legacy`).
 //! * A *long* string has the digest of `chunks`, and may have up to 512 MiB. It is *flat* if it was
 //!   written whole and has few zeros, so that replies can share it. Otherwise it is *chunked*, so
 //!   that an edit costs the same at any size.
@@ -93,10 +93,10 @@ impl Text {
         Text::from(Blob::from(content).mark())
     }
 
-    /// A string that was not edited, in the form that a state with or without the later kinds of
-    /// items would give it. This saves the copies of a conversion.
-    pub fn of_vec(content: Vec<u8>, uses_later_kinds: bool) -> Text {
-        let is_long = uses_later_kinds && content.len() > CHUNK_BYTES;
+    /// A string that was not edited, in the form that a state with or without legacy values
+    /// would give it. This saves the copies of a conversion.
+    pub fn of_vec(content: Vec<u8>, is_legacy: bool) -> Text {
+        let is_long = !is_legacy && content.len() > CHUNK_BYTES;
         if is_long { Text::long(content) } else { Text::from(Blob::from(content)) }
     }
 

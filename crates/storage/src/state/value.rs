@@ -214,13 +214,13 @@ pub trait Collection: Clone + Default {
     /// Wraps the collection in a value.
     fn into_value(self) -> Value;
 
-    /// An empty collection for a new key. `uses_later_kinds` is
-    /// [`ShardState::uses_later_kinds`](super::ShardState::uses_later_kinds).
-    fn created(uses_later_kinds: bool) -> Self;
+    /// An empty collection for a new key. `is_legacy` is
+    /// [`ShardState::has_legacy_values`](super::ShardState::has_legacy_values).
+    fn created(is_legacy: bool) -> Self;
 }
 
 /// Each type is followed by the functions that open and wrap the content of its variant, and by the
-/// one that creates it in a state that uses later kinds.
+/// one that creates it.
 macro_rules! collections {
     ($($shape:ident: $open:expr, $wrap:expr, $ordered:expr;)*) => {
         $(impl Collection for $shape {
@@ -236,8 +236,8 @@ macro_rules! collections {
                 Value::$shape($wrap(self))
             }
 
-            fn created(uses_later_kinds: bool) -> Self {
-                if uses_later_kinds { $ordered() } else { Self::default() }
+            fn created(is_legacy: bool) -> Self {
+ if is_legacy { Self::default() } else { $ordered() }
             }
         })*
     };

@@ -19,8 +19,7 @@ fn large(first: u8) -> Bytes {
 /// One slot in which small keys and fields surround a large string and two large fields.
 fn state_with(string: &Bytes, fields: [&Bytes; 2]) -> ShardState {
     let mut state = ShardState::new(Slot(0), 16384);
-    state.allow_large_values();
-    let mut hash = Hash::created(true);
+    let mut hash = Hash::created(false);
     for (number, value) in fields.into_iter().enumerate() {
         hash.insert(format!("small{number}").as_bytes(), b"value");
         hash.insert_shared(format!("large{number}").as_bytes(), value);

@@ -75,8 +75,6 @@ impl WholeKey {
     /// Runs its commands on an empty state in this process.
     fn succeeds_here(&self) -> bool {
         let mut state = ShardState::new(slot_of(&self.key.name), 1);
-        state.use_later_kinds();
-        state.allow_large_values();
         self.commands.iter().all(|words| {
             let Ok(command) = proto::commands::parse_with_any_elements(words) else { return false };
             let Some(Step::Write(write)) = command.into_step() else { return false };

@@ -379,7 +379,6 @@ fn memory_of(part: &Part) -> Result<u64, String> {
     };
     let expiry = part.expires_at_ms.map(|_| words(&[b"PEXPIREAT", &part.key, b"1"]));
     let mut state = ShardState::sparse(Timestamp::ZERO);
-    state.use_later_kinds();
     for command in steps.into_iter().flatten().chain(expiry) {
         let parsed = proto::commands::parse(&command).map_err(|error| text_of(&error).unwrap_or_default())?;
         if let Some(Step::Write(write)) = parsed.into_step() {

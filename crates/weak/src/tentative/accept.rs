@@ -31,7 +31,7 @@ use instruments::{Planted, impossible};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::limits::MAX_CLOCK_OFFSET_MS;
-use proto::log::lifetime::Details;
+
 use proto::log::tentative::{Dot, Heard, NOTHING_LOGGED, Operation};
 use proto::ops::{WeakSemantics, Write, single_key};
 use proto::peer::RejectReason;
@@ -314,7 +314,7 @@ impl Tentative {
         let mut last = None;
         for (draft, Basis { seen, hidden }) in drafts {
             let hidden = hidden.max(listed);
-            let heard = Some(if draft.removes_range { Heard::default() } else { heard });
+
             self.newest = self.layout.number_after(self.newest);
             let dot = Dot { origin, number: self.newest };
             let mut operation = SharedOperation::from(Operation {
@@ -326,13 +326,14 @@ impl Tentative {
                 dep_hlc: session.as_ref().map_or(hidden, |session| session.hlc.max(hidden)),
                 dots: session.as_ref().map(|session| session.dots.clone()).unwrap_or_default(),
                 client: client.clone(),
-                details: Some(Box::new(Details { heard, ..draft.details })),
+                details: draft.details,
+                heard: if draft.removes_range { Heard::default() } else { heard },
+                renewal: draft.renewal,
+                rules: Operation::RULES,
                 write: draft.write,
             });
-            if shard.holdings.is_retry(&operation)
-                && let Some(details) = &mut operation.edit().details
-            {
-                details.is_repeat = true;
+            if shard.holdings.is_retry(&operation) {
+                operation.edit().details.is_repeat = true;
             }
             let at = self.journal.push_operation(ctx.log, id, &mut operation);
             shard.holdings.insert(operation, at, ctx.facts.now.mono, false);

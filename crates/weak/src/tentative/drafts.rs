@@ -41,6 +41,8 @@ pub struct Draft {
     pub write: Write,
     /// The others, and what the trial has shown.
     pub details: Details,
+    /// What it has done to the expiry.
+    pub renewal: Renewal,
     /// By how much the value grows beyond the size of the writes, as for SETBIT.
     pub(super) extra_bytes: usize,
     /// Whether it removes members for the scores or ranks that the origin saw. It must then not
@@ -258,12 +260,12 @@ impl<'a> Trial<'a> {
             lifetime: Lifetime { until_ms: self.until_ms, renewed_by: None },
             found,
             removes: self.removes,
-            renewal: Some(self.renewal),
+
             later_writes: if self.writes.is_empty() { Vec::new() } else { self.writes },
             reply,
             ..Details::default()
         };
-        Some(Draft { write, details, extra_bytes, removes_range: self.removes_range })
+        Some(Draft { write, details, renewal: self.renewal, extra_bytes, removes_range: self.removes_range })
     }
 }
 
@@ -272,7 +274,8 @@ impl Draft {
     pub(super) fn of_plain_set(write: Write) -> Draft {
         Draft {
             write,
-            details: Details { removes: true, renewal: Some(Renewal::None), ..Details::default() },
+            details: Details { removes: true, ..Details::default() },
+            renewal: Renewal::None,
             extra_bytes: 0,
             removes_range: false,
         }
@@ -283,6 +286,7 @@ impl Draft {
         Draft {
             write: Write::expiry(key.clone(), None),
             details: Details { is_repeat: true, ..Details::default() },
+            renewal: Renewal::None,
             extra_bytes: 0,
             removes_range: false,
         }

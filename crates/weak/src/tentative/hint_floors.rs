@@ -19,7 +19,7 @@ use maps::SmallMap;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
-use proto::log::tentative::Operation;
+
 use proto::peer::Message;
 use shard::{ShardMachine, earliest_attempt};
 use std::time::Duration;
@@ -61,7 +61,7 @@ impl HintFloors {
 /// The members that may store hints for a shard.
 fn members<'a>(machine: &'a ShardMachine, routing: &'a Routing) -> impl Iterator<Item = NodeId> + 'a {
     let may_store = |node: &NodeId| {
-        machine.arbitration().mixes_levels() && machine.origins().iter().all(|it| it.node != *node)
+        !machine.arbitration().has_legacy_order() && machine.origins().iter().all(|it| it.node != *node)
     };
     routing.members().keys().copied().filter(may_store)
 }
@@ -96,7 +96,7 @@ impl Tentative {
         };
         let Informant { told, pause, repeat } = &mut shard.informant;
         let now = ctx.facts.now.mono;
-        let repeats = machine.arbitration().mixes_levels() && repeat.poll(now, REPEAT_INTERVAL);
+        let repeats = !machine.arbitration().has_legacy_order() && repeat.poll(now, REPEAT_INTERVAL);
         if repeats || *told < machine.written_at() && pause.poll(now, ctx.facts.config.announce_interval) {
             *told = machine.last();
             for node in members(machine, &ctx.facts.routing) {
@@ -143,8 +143,7 @@ impl Tentative {
 
     /// Lowers a promise to what this node's hints for the shard have heard.
     pub(super) fn limit_by_hints(&self, id: GroupId, promise: Timestamp) -> Timestamp {
-        let heard = |hint: &Operation| hint.heard().unwrap_or_default().time;
-        self.hints.oldest(id).map_or(promise, |hint| heard(hint).min(promise))
+        self.hints.oldest(id).map_or(promise, |hint| hint.heard.time.min(promise))
     }
 
     /// At the leader, periodically requests promises while the shard keeps request IDs for hints.

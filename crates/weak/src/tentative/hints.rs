@@ -34,7 +34,7 @@ use maps::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId, Term};
 use proto::log::entry::ClientRequestId;
-use proto::log::lifetime::Details;
+
 use proto::log::tentative::{Dot, Dots, Heard, LAST_NUMBER, Operation, Origin};
 use proto::peer::Message;
 use proto::request::error::{ErrorKind, Failure};
@@ -231,7 +231,7 @@ impl Tentative {
         let kept = KeptValues::default();
         for part in parts {
             let Some(key) = part.key().cloned() else { return Err(Outcome::Failed(needs_strong_level())) };
-            let nothing = StateMachine::shard(slot_of(&key), 1);
+            let nothing = StateMachine::before_log(slot_of(&key), 1);
             let machine = nothing.as_shard().expect("it was created as a shard");
             let source = Source {
                 machine,
@@ -272,7 +272,7 @@ impl Tentative {
             ctx.heard.of(id)
         };
         ctx.merge_heard(id);
-        let heard = Some(Heard { time, is_live: false });
+        let heard = Heard { time, is_live: false };
         let mut last = None;
         let mut at = self.journal.newest();
         for draft in drafts {
@@ -280,7 +280,9 @@ impl Tentative {
             let dot = Dot { origin: *origin, number: *newest };
             let operation = Operation {
                 client: client.clone(),
-                details: Some(Box::new(Details { heard, ..draft.details })),
+                details: draft.details,
+                heard,
+                renewal: draft.renewal,
                 ..Operation::new(
                     dot,
                     hinted.holdings.newest_of(*origin, &Dots::NONE).max(hinted.resolved_up_to),
@@ -469,7 +471,7 @@ pub(super) fn report_resolved(
 pub(super) fn depends_on_nothing(operation: &Operation) -> bool {
     operation.seen == Timestamp::ZERO
         && operation.dep_hlc == Timestamp::ZERO
-        && operation.heard().is_none_or(|heard| !heard.is_live)
+        && !operation.heard.is_live
         && operation.held.is_empty()
         && operation.dots.is_empty()
         && operation.predecessor <= LAST_NUMBER

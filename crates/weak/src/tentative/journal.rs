@@ -389,13 +389,11 @@ mod tests {
         let time = Timestamp(9);
         let seen = Timestamp(1);
         let dep_hlc = Timestamp(2);
-        let held = Dots::NONE;
-        let dots = Dots::NONE;
-        let client = None;
+
         let predecessor = number - 1;
         JournalEntry::Operation(
             SHARD,
-            Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, details: None, write },
+            Operation { seen, dep_hlc, ..Operation::new(dot, predecessor, time, write) },
         )
     }
 

@@ -397,7 +397,7 @@ impl Tentative {
 
     /// The commits of which the journal shows that this node has heard.
     pub fn journaled_times(&self) -> impl Iterator<Item = (GroupId, Timestamp)> {
-        self.writes().filter_map(|(id, write)| Some((id, write.heard()?.time))).chain(self.hint_floors.iter())
+        self.writes().map(|(id, write)| (id, write.heard.time)).chain(self.hint_floors.iter())
     }
 
     /// This node's origin with its newest durable number.

@@ -173,11 +173,7 @@ fn with_time(mut operation: SharedOperation, time: Timestamp) -> SharedOperation
         let operation = operation.edit();
         operation.time = time;
         // The new time does not tell how long the write was in transit.
-        if let Some(details) = &mut operation.details
-            && let Some(heard) = &mut details.heard
-        {
-            heard.is_live = false;
-        }
+        operation.heard.is_live = false;
     }
     operation
 }

@@ -29,11 +29,11 @@ struct Span {
 }
 
 impl Span {
-    /// The span of a single write that was not moved here. `None` for a write of protocol 13.
+    /// The span of a single write that was not moved here. `None` if it has no lifetime.
     fn of(operation: &Operation) -> Option<Span> {
-        Some(Span {
+        (!operation.has_legacy_lifetime()).then(|| Span {
             first: operation.dot.number,
-            lifetime: operation.lifetime()?,
+            lifetime: operation.lifetime(),
             born_ms: operation.found().map_or(operation.time.wall_ms(), |found| found.born_ms),
             begins_value: operation.replaces_value(),
         })
@@ -67,9 +67,10 @@ impl Renewals {
         origin: Origin,
         latest: impl Fn(u64) -> Option<&'a Operation>,
     ) -> bool {
-        let (Some(own), Some(found)) = (renewal.lifetime(), renewal.found()) else { return false };
+        let Some(found) = renewal.found() else { return false };
+        let own = renewal.lifetime();
         let stamp = own.renewed_by.or(Some(renewal.stamp()));
-        let is_conditional = renewal.renewal() == Some(Renewal::Conditional) && own.renewed_by.is_none();
+        let is_conditional = renewal.renewal == Renewal::Conditional && own.renewed_by.is_none();
         let mut up_to =
             if origin == renewal.dot.origin { renewal.predecessor } else { renewal.held.of(origin) };
         let mut merged: Option<(Dot, Span)> = None;

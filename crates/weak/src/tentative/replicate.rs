@@ -238,10 +238,8 @@ impl Tentative {
                 return; // the sender repeats it
             }
             ctx.clock.merge_operation(operation.time, ctx.facts.now.wall_ms);
-            if let Some(heard) =
-                operation.heard().filter(|it| ctx.clock.accepts(it.time, ctx.facts.now.wall_ms))
-            {
-                ctx.heard.note(id, heard.time);
+            if ctx.clock.accepts(operation.heard.time, ctx.facts.now.wall_ms) {
+                ctx.heard.note(id, operation.heard.time);
             }
         }
         if after > here {

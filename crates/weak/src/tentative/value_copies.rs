@@ -111,13 +111,16 @@ fn will_need_copy(
     holdings: &Unresolved,
     at: Timestamp,
     operation: &Operation,
-    logged_lifetime: impl Fn(&Operation) -> Option<Lifetime>,
+    logged_lifetime: impl Fn(&Operation) -> Lifetime,
 ) -> bool {
-    let Some(lifetime) = operation.lifetime() else { return false };
+    if operation.has_legacy_lifetime() {
+        return false;
+    }
     let has_effect = |earlier: &Operation| {
-        logged_lifetime(earlier).is_some_and(|it| forecast(machine, at, earlier, it) != Forecast::NoEffect)
+        !earlier.has_legacy_lifetime()
+            && forecast(machine, at, earlier, logged_lifetime(earlier)) != Forecast::NoEffect
     };
-    forecast(machine, at, operation, lifetime) == Forecast::NeedsCopy
+    forecast(machine, at, operation, operation.lifetime()) == Forecast::NeedsCopy
         && !previous_write(machine, holdings, operation).is_some_and(has_effect)
 }
 
@@ -134,7 +137,7 @@ fn previous_write<'a>(
 }
 
 fn spare_copy(operation: &Operation) -> Option<&Supplied> {
-    operation.details.as_ref()?.copy.as_ref()
+    operation.details.copy.as_ref()
 }
 
 impl Shard {
@@ -147,9 +150,7 @@ impl Shard {
         resumed: u64,
         operation: SharedOperation,
     ) -> SharedOperation {
-        if !operation.lifetime().is_some_and(|lifetime| operation.may_need_copy(&lifetime))
-            || ctx.facts.planted().is(Planted::NoSpareCopy)
-        {
+        if !operation.may_need_copy(&operation.lifetime()) || ctx.facts.planted().is(Planted::NoSpareCopy) {
             return operation;
         }
         // A replica keeps the first form of a write that it gets. The log may thus have let that
@@ -168,7 +169,7 @@ impl Shard {
             // The value may be alive in this replica, which lacks the write that gave it an expiry.
             let was_ended_at = |at: Timestamp| {
                 previous_write(machine, &self.holdings, &operation)
-                    .and_then(logged_lifetime)
+                    .map(logged_lifetime)
                     .is_some_and(|lifetime| lifetime.is_over_at(at.wall_ms()))
             };
             operation.dot.number > machine.resolved().of(operation.dot.origin)
@@ -211,9 +212,7 @@ fn encoded(operation: &Operation, copy: Option<ValueCopy<Item>>, max_bytes: usiz
 }
 
 fn with_copy(mut operation: SharedOperation, copy: Supplied) -> SharedOperation {
-    if let Some(details) = &mut operation.edit().details {
-        details.copy = Some(copy);
-    }
+    operation.edit().details.copy = Some(copy);
     operation
 }
 
@@ -228,12 +227,10 @@ impl ValueCopies {
     ) -> Option<SharedOperation> {
         let dot = operation.dot;
         let origin = operation.dot.origin;
-        if spare_copy(&operation).is_some()
-            && let Some(details) = &mut operation.edit().details
-        {
-            details.copy = None;
+        if spare_copy(&operation).is_some() {
+            operation.edit().details.copy = None;
         }
-        if !operation.lifetime().is_some_and(|lifetime| operation.may_need_copy(&lifetime)) {
+        if !operation.may_need_copy(&operation.lifetime()) {
             return Some(operation);
         }
         if let Some(copy) = self.received.get(&dot) {

@@ -50,7 +50,7 @@ impl Contest<'_> {
     fn recorded_rival(&self, name: &[u8], yields_to_newer: bool) -> Option<SupersedeReason> {
         let Some(history) = self.history() else { return self.unseen(self.known.strong) };
         let newer = |winner| if yields_to_newer { self.newer(winner) } else { None };
-        if self.is_blind_hint() {
+        if self.is_legacy_hint() {
             // Marks of elements are forgotten one by one. The gc floor that makes up for that does
             // not hold for hints, so a hint must beat the newest write of any element.
             return self.unseen(history.strong).or_else(|| newer(history.winner));
@@ -72,7 +72,7 @@ impl Contest<'_> {
             // No record remains of the write that added the member.
             let horizon = self.arbitration.horizon();
             let forgotten = || {
-                if self.is_blind_hint() {
+                if self.is_legacy_hint() {
                     (horizon > Timestamp::ZERO).then_some(SupersedeReason::Floor(horizon))
                 } else {
                     self.unrecorded().or_else(compacted)
@@ -86,7 +86,7 @@ impl Contest<'_> {
             element.adds.iter().find(|&&(dot, at)| !has_observed(self.operation, follows, retries, dot, at));
         let newer = unobserved.map(|&(dot, at)| SupersedeReason::Newer { dot, at });
         let of_hint = || {
-            (self.is_blind_hint() && self.known.forgotten > Timestamp::ZERO)
+            (self.is_legacy_hint() && self.known.forgotten > Timestamp::ZERO)
                 .then(|| self.unrecorded())
                 .flatten()
         };

@@ -22,6 +22,7 @@ use proto::hlc::Timestamp;
 use proto::log::lifetime::{Lifetime, ValueCopy};
 use proto::log::tentative::{Operation, SupersedeReason};
 use proto::ops::Write;
+use proto::peer::versions::Rules;
 use proto::request::conflict_record::Loss;
 use storage::state::{Item, ItemRef, Past, ShardState, encode_item};
 
@@ -112,7 +113,7 @@ impl Contest<'_> {
 
     /// The tentative write that has last set the key's expiry, from protocol 15 on.
     fn renewal(&self) -> Option<Winner> {
-        let applies = self.arbitration.mixes_levels() || self.operation.heard().is_some();
+        let applies = !self.arbitration.has_legacy_order() || !self.operation.has_legacy_order();
         if applies { self.known.expiry_winner } else { None }
     }
 
@@ -239,7 +240,7 @@ impl Resolver<'_> {
 
     /// The result for a transaction of which a write would return an error on this value.
     fn rejection(&self, item: Option<ItemRef<'_>>) -> Option<Resolution> {
-        let mut trial = ShardState::sparse(Timestamp::ZERO);
+        let mut trial = ShardState::sparse(Timestamp::ZERO).with_rules(Rules::Original);
         let at = Timestamp::ZERO;
         if let Some(item) = item {
             trial.put(self.key, item.to_item());
@@ -270,7 +271,7 @@ impl Resolver<'_> {
         if is_present || self.removes {
             let stamp = self.contest().expiry_stamp(lifetime);
             let assigns_key = self.arbitration.planted.is(Planted::ExpirySupersedesFields);
-            let beats_values = self.operation.heard().is_none()
+            let beats_values = self.operation.has_legacy_order()
                 || self.arbitration.planted.is(Planted::RenewalSupersedesValue);
             let own_stamp = self.operation.stamp();
             self.note_without_winning(|history, at| {

@@ -34,13 +34,15 @@ impl<'a> Resolver<'a> {
     /// Resolves the write, which has no lifetime if it is of protocol 13.
     pub(in crate::arbitration) fn resolve_as_legacy(
         &mut self,
-        lifetime: Option<Lifetime>,
+        lifetime: Lifetime,
         copy: &mut dyn FnMut() -> Supply,
     ) -> Resolution {
-        match lifetime {
-            Some(lifetime) if let Some(value) = self.plain_value(lifetime) => self.assign_string(value),
-            Some(lifetime) => self.resolve_with(lifetime, copy),
-            None => self.resolve_part(&self.operation.write),
+        if self.operation.has_legacy_lifetime() {
+            self.resolve_part(&self.operation.write)
+        } else if let Some(value) = self.plain_value(lifetime) {
+            self.assign_string(value)
+        } else {
+            self.resolve_with(lifetime, copy)
         }
     }
 
@@ -165,7 +167,7 @@ impl<'a> Resolver<'a> {
         let puts_in = matches!(write, Write::Set(_) | Write::SortedSet(_));
         // The write that added the element may have been forgotten. If only the hint were recorded,
         // a later removal by its custodian would count as having observed everything.
-        let unknown = if self.contest().is_blind_hint() { gc_floor } else { Timestamp::ZERO };
+        let unknown = if self.contest().is_legacy_hint() { gc_floor } else { Timestamp::ZERO };
         self.note(|history, at| {
             for (&name, present) in names.iter().zip(present) {
                 let mut element = history.elements.take(name).unwrap_or_default();

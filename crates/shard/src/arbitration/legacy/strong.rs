@@ -33,7 +33,7 @@ impl StrongWrite<'_> {
         let result = match self.write {
             Write::Key(KeyWrite::ExpireAfter { key, .. } | KeyWrite::ExpireAt { key, .. })
             | Write::String(StringWrite::GetEx { key, .. })
-                if self.state.records_births() && is_permanent(self.state, key) =>
+                if !self.arbitration.has_legacy_histories() && is_permanent(self.state, key) =>
             {
                 let result = self.apply_to_keys();
                 if !is_permanent(self.state, key) {
@@ -132,7 +132,7 @@ impl StrongWrite<'_> {
                     .unwrap_or_default();
                 let mut tombstone = mark();
                 tombstone.later.timed = timed;
-                if !was_there && self.state.records_births() {
+                if !was_there && !self.arbitration.has_legacy_histories() {
                     tombstone.resolved_at = modified_at;
                     tombstone.advance(at, false);
                 }
@@ -158,7 +158,7 @@ impl StrongWrite<'_> {
             }
             _ => false,
         };
-        self.arbitration.mixes_levels()
+        !self.arbitration.has_legacy_order()
             && (!self.report.has_changes() || is_source())
             && self
                 .arbitration
@@ -169,7 +169,7 @@ impl StrongWrite<'_> {
 
     /// Records a write that changed nothing and counts as a write.
     fn note_assertion(&mut self, key: &Bytes) {
-        self.note_write(key, !self.state.records_births() || self.state.get(key).is_some());
+        self.note_write(key, self.arbitration.has_legacy_histories() || self.state.get(key).is_some());
         self.state.note_absence(key, self.at);
     }
 
@@ -214,7 +214,7 @@ impl StrongWrite<'_> {
     /// Applies and records the write. Returns `None`, and does nothing, if it is of another kind.
     #[inline]
     fn apply_partial(&mut self) -> Option<(Applied, Dots)> {
-        if !self.arbitration.mixes_levels() || self.arbitration.planted.is(Planted::ElementMarksKey) {
+        if self.arbitration.has_legacy_order() || self.arbitration.planted.is(Planted::ElementMarksKey) {
             return None;
         }
         let write = self.write;

@@ -93,7 +93,7 @@ impl Contest<'_> {
         self.operation.found().is_some()
             && self.known.parts.deleted > self.operation.seen
             && self.follows_all()
-            && (self.has_unseen_writes() || !self.arbitration.has_exact_replies())
+            && (self.has_unseen_writes() || self.arbitration.has_legacy_lifetimes())
             && !self.arbitration.planted.is(Planted::DeletedLifetimeInherited)
     }
 
@@ -137,8 +137,8 @@ impl Contest<'_> {
         ending
     }
 
-    /// The stamp with which the write holds the expiry that it leaves, if it does. From protocol 17
-    /// on, a moved write holds it for its renewal, so that no older one ends the value before that
+    /// The stamp with which the write holds the expiry that it leaves, if it does. A moved
+    /// write holds it for its renewal, so that no older one ends the value before that
     /// arrives.
     pub(super) fn claim(
         &self,
@@ -148,7 +148,7 @@ impl Contest<'_> {
         lifetime: Lifetime,
     ) -> Option<Stamp> {
         let has_assigned = run.assigns_expiry() && ending.lost.is_none();
-        if lifetime.renewed_by.is_none() || !self.arbitration.has_exact_replies() {
+        if lifetime.renewed_by.is_none() || self.arbitration.has_legacy_lifetimes() {
             return has_assigned.then(|| self.operation.stamp());
         }
         let has_inherited = run.exists && before.start != Start::AsItIs;
@@ -161,7 +161,7 @@ impl Contest<'_> {
         let seen = self.operation.seen;
         let may_be_afresh =
             before.born_ms.is_none() && self.operation.found().is_some() && seen < self.follows();
-        self.arbitration.has_exact_replies()
+        !self.arbitration.has_legacy_summary()
             && (before.existed || may_be_afresh)
             && seen < self.filters.undated()
             && self.is_in_summary(Trace::Part, seen)
@@ -240,7 +240,7 @@ impl Contest<'_> {
     /// `is_open` has had no strong change since its birth.
     fn is_compacted_strongly_from(&self, ms: u64, is_open: bool) -> bool {
         let earlier = last_before(ms);
-        self.arbitration.has_exact_replies()
+        !self.arbitration.has_legacy_summary()
             && !self.has_taken_effect()
             && (self.dated_strong_after(Trace::Part, earlier) > earlier
                 || !is_open && self.may_miss(Trace::Part, earlier))
@@ -251,10 +251,10 @@ impl Contest<'_> {
         let Some(end_ms) = self.end_ms(deadline) else { return false };
         let origin = self.operation.dot.origin;
         let written = self.history().map_or(self.known.strong, |history| history.written_by_others(origin));
-        let was_compacted = if self.arbitration.has_exact_replies() {
-            self.is_in_summary(Trace::Part, last_before(end_ms))
-        } else {
+        let was_compacted = if self.arbitration.has_legacy_summary() {
             self.known.forgotten.wall_ms() >= end_ms
+        } else {
+            self.is_in_summary(Trace::Part, last_before(end_ms))
         };
         written.wall_ms() >= end_ms || was_compacted
     }

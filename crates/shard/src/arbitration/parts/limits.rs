@@ -17,7 +17,7 @@ pub(super) fn exceeds_limit(
     let edits_document = contest.operation.writes().any(|write| matches!(write, Write::Json(_)));
     let is_transaction = contest.operation.writes().nth(1).is_some();
     edits_document
-        && contest.arbitration.has_exact_replies()
+        && !contest.state.has_legacy_aborts()
         && (is_transaction && aborts(contest, start, contest.operation.writes())
             || trial.is_some_and(|trial| aborts(contest, start, trial.commands.iter())))
 }
@@ -29,7 +29,7 @@ fn aborts<'w>(
 ) -> bool {
     let at = contest.place.at();
     let mut copy = ShardState::sparse(at);
-    copy.use_kinds_of(contest.state);
+    copy.set_rules(contest.state.rules());
     if let Some(item) = start {
         copy.put(contest.key, Item::new(item.value.to_value(), at, None));
     }

@@ -95,7 +95,7 @@ impl Contest<'_> {
         };
         // This finds only the additions that have lost their times.
         self.compacted_rival(trace, Timestamp(u64::MAX)).or_else(|| {
-            let may_lose = !self.is_blind_hint() && !self.has_taken_effect();
+            let may_lose = !self.is_legacy_hint() && !self.has_taken_effect();
             (may_lose && self.dated_after(trace, self.follows()).any(is_unfollowed))
                 .then(|| self.lost_to_summary())
         })
@@ -126,8 +126,7 @@ impl Contest<'_> {
     }
 
     /// Whether a write of the whole value or of a range must be compared with each element.
-    /// Protocol 16 does that for every key whose history was compacted.
     pub(super) fn compares_elements(&self) -> bool {
-        self.may_have_rivals() || self.known.is_partial && !self.arbitration.has_exact_replies()
+        self.may_have_rivals() || self.known.is_partial && self.arbitration.has_legacy_summary()
     }
 }

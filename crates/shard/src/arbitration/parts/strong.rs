@@ -149,12 +149,12 @@ impl StrongWrite<'_> {
     }
 
     /// Whether the key's version will tell if the write has changed it. The groups of a stream can
-    /// change without an event. From protocol 17 on, a version from an earlier command of the same
+    /// change without an event. A version from an earlier command of the same
     /// transaction does not count.
     #[inline]
     fn shows_by_version(&self, key: &[u8]) -> bool {
         matches!(self.write, Write::Stream(_))
-            && !(self.state.has_exact_replies() && was_changed(self.state, key, self.at))
+            && (self.arbitration.has_legacy_stream_marks() || !was_changed(self.state, key, self.at))
     }
 
     #[inline]

@@ -97,7 +97,7 @@ impl Arbitration {
 
     /// Whether the summary may have facts that a write does not follow.
     pub(super) fn may_have_facts(&self) -> bool {
-        self.has_exact_replies() && self.compacted > self.gc_floor
+        !self.has_legacy_summary() && self.compacted > self.gc_floor
     }
 
     /// The times of an absent key without a history.
@@ -115,7 +115,7 @@ impl Arbitration {
         version: Timestamp,
         past: Past,
     ) -> Option<PartTimes> {
-        (self.has_parts() && version > self.parts_since).then(|| {
+        (!self.has_legacy_marks() && version > self.parts_since).then(|| {
             let expiry = if past.is_compacted() && past.is_open() {
                 Timestamp::ZERO
             } else if !past.is_compacted() && has_written_expiry(version, past) {
@@ -171,14 +171,14 @@ impl Arbitration {
         });
     }
 
-    /// What a snapshot needs from protocol 16 on.
+    /// What a snapshot needs to know which parts were written.
     pub(crate) fn stored_parts(&self) -> (Timestamp, Vec<StoredParts>) {
         (self.parts_since, self.keys.iter().map(|(_, history)| StoredParts::of(history)).collect())
     }
 
     /// The reverse of `stored_parts`, after all other parts. Returns `false` if they do not fit.
     pub(crate) fn restore_parts(&mut self, since: Timestamp, stored: Vec<StoredParts>) -> bool {
-        if !self.has_parts() {
+        if self.has_legacy_marks() {
             return true;
         }
         self.parts_since = since;

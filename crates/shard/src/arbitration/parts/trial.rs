@@ -84,7 +84,7 @@ impl Contest<'_> {
             // lost. A summary can spare one by mistake.
             let is_named = matches!(step.written, Written::Elements(..));
             let is_doubtful =
-                matches!(why, SupersedeReason::Floor(_)) && self.arbitration.has_exact_replies();
+                matches!(why, SupersedeReason::Floor(_)) && !self.arbitration.has_legacy_summary();
             if is_doubtful || is_named && !matches!(why, SupersedeReason::Newer { .. }) {
                 undone.entry(name.clone()).or_insert(why);
             }
@@ -118,8 +118,7 @@ impl Contest<'_> {
     ) -> (Run<'w>, Option<Item>) {
         let at = self.place.at();
         let mut state = ShardState::sparse(at);
-        state.record_births();
-        state.use_kinds_of(self.state);
+        state.set_rules(self.state.rules());
         // The value of a copy has expired, and the run keeps its deadline.
         if let Some(item) = start {
             state.put(self.key, Item::new(item.value.clone(), at, None));
@@ -139,8 +138,7 @@ impl Contest<'_> {
     fn rival_of_replacement(&self, run: &Run<'_>, lifetime: Lifetime) -> Option<SupersedeReason> {
         let revives = run.exists && self.item().is_none() && self.known.parts.deleted == Default::default();
         let yields_to_expiry = revives || self.arbitration.planted.is(Planted::RenewalSupersedesValue);
-        // Under protocol 16, it loses to a compacted write of any part.
-        let yields_to_any = !self.arbitration.has_exact_replies();
+        let yields_to_any = self.arbitration.has_legacy_summary();
         self.rival_of_whole()
             .or_else(|| yields_to_any.then(|| self.compacted(Trace::Part)).flatten())
             .or_else(|| yields_to_expiry.then(|| self.rival_of_expiry(lifetime, false)).flatten())

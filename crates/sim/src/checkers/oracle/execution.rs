@@ -39,10 +39,7 @@ pub(super) struct Step {
 
 /// An empty state that behaves as a shard does.
 pub(crate) fn state_at(at: Timestamp) -> ShardState {
-    let mut state = ShardState::sparse(at);
-    state.record_births();
-    state.use_later_kinds();
-    state
+    ShardState::sparse(at)
 }
 
 /// The item that is left at this time, without the fields that have expired.

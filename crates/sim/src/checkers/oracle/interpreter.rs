@@ -562,7 +562,7 @@ impl Key {
         removes: bool,
         has_effect: bool,
     ) {
-        let removes = removes || write.operation.details.as_ref().is_some_and(|details| details.removes);
+        let removes = removes || write.operation.details.removes;
         if has_effect || removes {
             let author = write.author();
             self.past.push(Trace { author, parts, renewal: None, overwrote, is_opaque: false, removes });

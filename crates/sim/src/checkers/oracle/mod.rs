@@ -5,8 +5,8 @@
 //! has its own `table` of what they write. It trusts what the origin has logged, so the actors and
 //! `contract` check that.
 //!
-//! The product may differ only where `summaries` allows it, or under the rules of protocol 15. The
-//! oracle counts that, and continues from the product's value.
+//! The product may differ only where `summaries` allows it. The oracle counts that, and continues
+//! from the product's value.
 
 mod execution;
 mod interpreter;
@@ -324,12 +324,8 @@ impl Shard {
             Attempt::Mistaken => return Ok(false),
             Attempt::First => {
                 self.first_attempts.extend(operation.client.clone().map(|id| (id, entry.at)));
-                let lifetime = if operation.has_parts() { operation.lifetime() } else { None };
-                let Some(lifetime) = lifetime else {
-                    self.unsure.insert(key.clone(), entry.at);
-                    return Ok(false);
-                };
-                let copy = match operation.details.as_ref().and_then(|details| details.copy.as_ref()) {
+                let lifetime = operation.lifetime();
+                let copy = match &operation.details.copy {
                     Some(Supplied::Value(copy)) => {
                         decode_logged_item(&copy.item).ok().map(|item| copy.with_item(item))
                     }
@@ -350,8 +346,7 @@ impl Shard {
         let doubts = Doubts::of(entry, operation, &self.keys[key], self.legacy_until, before.is_some());
         // The later writes that a late expiry ends may all have changed nothing. Protocol 16 does
         // not keep those when it compacts a history, and nothing is lost.
-        let ends_no_change =
-            operation.lifetime().and_then(|it| it.until_ms).is_some_and(|ms| changed_ms < ms);
+        let ends_no_change = operation.lifetime().until_ms.is_some_and(|ms| changed_ms < ms);
         if ends_no_change && doubts.is_legacy() && !found.records.contains(&Record::LateExpiry) {
             expected.records.remove(&Record::LateExpiry);
         }

@@ -43,7 +43,7 @@ impl Doubts {
         // An origin's view matters for a write that continues a value which the log no longer has.
         let needs_seen = operation.found().is_some() && (!key_existed || operation.writes().count() > 1);
         let known = if needs_seen { operation.seen } else { follows_compacted(operation, entry.at) };
-        let oldest = match operation.details.as_ref().and_then(|details| details.copy.as_ref()) {
+        let oldest = match &operation.details.copy {
             Some(Supplied::Value(copy)) => copy.as_of.min(known),
             Some(Supplied::Nothing) | None => known,
         };

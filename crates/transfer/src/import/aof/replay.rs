@@ -155,12 +155,7 @@ impl Replay {
         if !self.databases.contains_key(&database) && self.databases.len() as u64 >= MAX_IMPORT_DATABASES {
             return Err(format!("an AOF may use at most {MAX_IMPORT_DATABASES} databases"));
         }
-        Ok(self.databases.entry(database).or_insert_with(|| {
-            let mut state = ShardState::new(Slot(0), SLOT_COUNT);
-            state.use_later_kinds();
-            state.allow_large_values();
-            state
-        }))
+        Ok(self.databases.entry(database).or_insert_with(|| ShardState::new(Slot(0), SLOT_COUNT)))
     }
 
     fn copy(&mut self, from: (u64, &Bytes), to: (u64, &Bytes)) -> Result<(), String> {

@@ -133,7 +133,7 @@ impl Keeper<'_> {
     fn needs(&self, key: &Bytes, value: &KeptValue) -> bool {
         let holdings = self.holdings;
         let now_ms = self.now.wall_ms;
-        let is_live = |it: &Operation| holdings.lifetime_of(it).is_some_and(|life| !life.is_over_at(now_ms));
+        let is_live = |it: &Operation| !holdings.lifetime_of(it).is_over_at(now_ms);
         let mut own = holdings.first_attempts(key, self.own, value.includes().of(self.own), u64::MAX);
         holdings.continues(key, value.includes(), now_ms)
             || own.any(|held| held.operation.is_renewal() && is_live(&held.operation))
@@ -160,8 +160,7 @@ impl Keeper<'_> {
         up_to: u64,
         time_ms: impl Fn(&Operation) -> u64,
     ) -> Option<&SharedOperation> {
-        let is_live =
-            |it: &Operation| self.holdings.lifetime_of(it).is_some_and(|life| !life.is_over_at(time_ms(it)));
+        let is_live = |it: &Operation| !self.holdings.lifetime_of(it).is_over_at(time_ms(it));
         let mut own = self.holdings.first_attempts(key, self.own, 0, up_to).map(|held| &held.operation);
         own.find(|operation| operation.is_renewal() && is_live(operation))
     }

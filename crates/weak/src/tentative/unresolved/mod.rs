@@ -225,18 +225,17 @@ impl Unresolved {
     }
 
     /// The lifetime that a write has now.
-    pub(super) fn lifetime_of(&self, operation: &Operation) -> Option<Lifetime> {
+    pub(super) fn lifetime_of(&self, operation: &Operation) -> Lifetime {
         let moved = single_key(&operation.write).and_then(|key| self.renewals.moved(key, operation.dot));
-        moved.or_else(|| operation.lifetime())
+        moved.unwrap_or_else(|| operation.lifetime())
     }
 
     /// A write with the lifetime that it has now, for another node or the log.
     pub(super) fn current(&self, operation: &SharedOperation) -> SharedOperation {
         let mut current = operation.clone();
-        if let Some(lifetime) = self.lifetime_of(operation).filter(|it| Some(*it) != operation.lifetime())
-            && let Some(details) = &mut current.edit().details
-        {
-            details.lifetime = lifetime;
+        let lifetime = self.lifetime_of(operation);
+        if lifetime != operation.lifetime() {
+            current.edit().details.lifetime = lifetime;
         }
         current
     }
@@ -545,7 +544,7 @@ impl Unresolved {
             other.client.as_ref().is_some_and(|other| other == id && !id.differs_from(other.fingerprint))
                 && single_key(&other.write) == single_key(&write.write)
         };
-        write.details.as_ref().is_some_and(|details| details.is_repeat)
+        write.details.is_repeat
             || self
                 .retries
                 .earlier(write)
@@ -623,8 +622,7 @@ impl Unresolved {
 
     /// Whether such a write continues a value that still lives at this time.
     pub(super) fn continues(&self, key: &Bytes, after: &Dots, now_ms: u64) -> bool {
-        let lives =
-            |operation: &Operation| self.lifetime_of(operation).is_some_and(|it| !it.is_over_at(now_ms));
+        let lives = |operation: &Operation| !self.lifetime_of(operation).is_over_at(now_ms);
         let newest = |origin| self.first_attempts(key, origin, after.of(origin), u64::MAX).next_back();
         self.origins()
             .filter_map(newest)

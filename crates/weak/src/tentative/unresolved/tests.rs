@@ -3,7 +3,7 @@
 use super::*;
 use bytes::Bytes;
 use proto::ids::NodeId;
-use proto::log::lifetime::{Details, Found};
+use proto::log::lifetime::{Details, Found, Renewal};
 use proto::ops::{ExpireCondition, KeyWrite, StringWrite};
 
 fn origin(node: u64) -> Origin {
@@ -128,12 +128,13 @@ fn a_renewal_passes_a_write_that_arrived_with_its_lifetime() {
     let until = |until_ms: u64, renewed_by| Lifetime { until_ms: Some(until_ms), renewed_by };
     let with = |operation: Operation, lifetime: Lifetime| {
         let found = Some(Found { born_ms: 0, expires_at_ms: Some(1_000) });
-        Operation { details: Some(Box::new(Details { lifetime, found, ..Details::default() })), ..operation }
+        Operation { details: Details { lifetime, found, ..Details::default() }, ..operation }
     };
     let key = Bytes::from_static(b"k");
     let condition = ExpireCondition::default();
     let expire = Write::Key(KeyWrite::ExpireAt { key, at_ms: 9_000, condition });
     let renewal = with(Operation::new(dot(2, 3), 2, Timestamp(3), expire), until(9_000, None));
+    let renewal = Operation { renewal: Renewal::Unconditional, ..renewal };
     let renewed = until(9_000, Some(renewal.stamp()));
     let first = with(operation(2, 1, 0), until(1_000, None));
 
@@ -142,5 +143,5 @@ fn a_renewal_passes_a_write_that_arrived_with_its_lifetime() {
         holdings.insert(write.into(), LogIndex(at), Mono(0), true);
     }
     holdings.renew(dot(2, 3), Planted::default());
-    assert_eq!(holdings.lifetime_of(&first), Some(renewed));
+    assert_eq!(holdings.lifetime_of(&first), renewed);
 }

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::limits::MAX_SHARDS;
-use proto::log::lifetime::Details;
-use proto::log::tentative::{Dot, Dots, Operation};
+
+use proto::log::tentative::Operation;
 use serde::{Deserialize, Serialize};
 
 /// The group ID of the journal in the log. No shard has this ID.
@@ -50,40 +50,6 @@ impl JournalEntry {
             | JournalEntry::Handed(id, _) => Some(*id),
             JournalEntry::Numbers { .. } | JournalEntry::Cut(_) => None,
         }
-    }
-
-    /// Decodes a write whose reply is too long for a log entry, as releases up to peer protocol 14
-    /// could store it. Encoding its details again shortens the reply.
-    pub fn with_shortened_reply(data: &[u8]) -> Option<JournalEntry> {
-        // The variant, the shard, and the fields of the operation before its details.
-        type Head = (
-            u8,
-            GroupId,
-            Dot,
-            u64,
-            [Timestamp; 2],
-            Dots,
-            Timestamp,
-            Dots,
-            u8,
-            Option<proto::log::entry::ClientRequestId>,
-        );
-        let (_, rest) = postcard::take_from_bytes::<Head>(data).ok()?;
-        let ((lifetime, found, removes, is_repeat, later_writes, reply, copy), write) =
-            postcard::take_from_bytes(rest).ok()?;
-        let details = Details {
-            lifetime,
-            found,
-            removes,
-            is_repeat,
-            later_writes,
-            reply,
-            copy,
-            renewal: None,
-            heard: None,
-        };
-        let details = postcard::to_vec(&details).ok()?;
-        postcard::from_bytes(&[&data[..data.len() - rest.len()], &details[..], write].concat()).ok()
     }
 
     /// Whether some cluster could have its shard and its number.

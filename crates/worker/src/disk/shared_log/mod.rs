@@ -8,6 +8,7 @@
 
 pub(crate) mod journal_entry;
 mod journals;
+mod legacy;
 
 pub use journals::Journals;
 

@@ -50,7 +50,7 @@ impl Node {
     pub(super) fn new(cluster: String, clock_ms: u64) -> Node {
         Node {
             cluster,
-            machine: StateMachine::shard(Slot(0), SLOT_COUNT),
+            machine: StateMachine::before_log(Slot(0), SLOT_COUNT),
             log: Vec::new(),
             first_kept: 0,
             writes: Vec::new(),

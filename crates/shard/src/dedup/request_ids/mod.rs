@@ -11,18 +11,16 @@
 //! accepted can arrive much later, so a number that leaves the table also goes to `origin_filters`.
 //!
 //! A number keeps its fingerprint while it is in the window, and another write with it is
-//! rejected. Entries of protocol 16 and earlier have no fingerprints, and get neither error.
-//!
-//! Until its first `LogEntry::Quota`, a shard follows the rules of protocol 13: a full table
-//! rejects new IDs, and a dropped reply leaves the window.
+//! rejected. An ID without a fingerprint gets neither error.
+
+mod legacy;
+#[cfg(test)]
+mod tests;
 
 use super::fingerprints::Fingerprints;
 use super::weight;
 use crate::filter::{Filter, Name};
-use crate::limits::{
-    IDEMPOTENT_REPLY_RETENTION_MS, MAX_IDEMPOTENT_CLIENTS, MAX_IDEMPOTENT_REPLY_BYTES,
-    MAX_REPLIES_PER_CLIENT, MAX_REPLY_BYTES_PER_CLIENT,
-};
+use crate::limits::{IDEMPOTENT_REPLY_RETENTION_MS, MAX_REPLIES_PER_CLIENT, MAX_REPLY_BYTES_PER_CLIENT};
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
@@ -63,11 +61,11 @@ pub(crate) enum IdState<'a> {
     ProbablyApplied,
     /// It is below its client's window, so it is not known whether it was applied.
     BelowWindow,
-    /// It was not applied, and the table is full. Only without a quota.
+    /// It was not applied, and the table is full. Only under legacy rules.
     NoRoom,
 }
 
-/// The table. The serialized fields are those of protocol 13; `StoredQuotaState` has the others.
+/// The table. A snapshot has the fields that are not serialized in [`StoredWindows`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RequestIds {
     clients: BTreeMap<Bytes, Client>,
@@ -118,9 +116,9 @@ struct Client {
     fingerprints: Fingerprints,
 }
 
-/// The snapshot encoding of what a table has gained with its quota.
+/// The snapshot encoding of a table's quota, and of what its windows have besides replies.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct StoredQuotaState {
+pub(crate) struct StoredWindows {
     quota: Quota,
     seed: u64,
     /// `Client::dropped` of each client, in the order of their names. If any client has a
@@ -189,7 +187,7 @@ impl RequestIds {
         }
         if is_below {
             IdState::BelowWindow
-        } else if self.lacks_room(client.is_none()) {
+        } else if self.lacks_legacy_room(client.is_none()) {
             IdState::NoRoom
         } else {
             IdState::New
@@ -199,12 +197,6 @@ impl RequestIds {
     /// Whether only shortened hashes can speak against an ID that is not in its client's window.
     fn may_be_mistaken(&self, id: &ClientRequestId) -> bool {
         self.filter.is_shortened() && self.clients.get(&*id.client).is_none_or(|it| id.number >= it.kept_from)
-    }
-
-    fn lacks_room(&self, for_new_client: bool) -> bool {
-        self.quota.is_none()
-            && (self.reply_bytes >= MAX_IDEMPOTENT_REPLY_BYTES
-                || for_new_client && self.clients.len() >= MAX_IDEMPOTENT_CLIENTS)
     }
 
     /// The stored outcome of an idempotent write, or the reason to reject it. `None` if it must be
@@ -259,7 +251,7 @@ impl RequestIds {
 
     /// Records that a weak attempt without effect has used this ID at commit timestamp `at`.
     pub(crate) fn consume(&mut self, id: &ClientRequestId, at: Timestamp) {
-        if self.quota.is_some() {
+        if !self.is_legacy() {
             self.with_client(&id.client, at, |table, name, client| {
                 table.add(name, client, id.number, id.fingerprint, None)
             });
@@ -268,7 +260,7 @@ impl RequestIds {
     }
 
     fn depart(&mut self, name: &Bytes, number: u64, used_by: Timestamp) {
-        if self.quota.is_some() {
+        if !self.is_legacy() {
             self.departed.push((ClientRequestId::new(name, number), used_by));
         }
     }
@@ -314,9 +306,8 @@ impl RequestIds {
             return;
         };
         self.numbers += 1;
-        // Only a table with a quota can store fingerprints.
         if let Some(fingerprint) = fingerprint
-            && self.quota.is_some()
+            && !self.is_legacy()
         {
             client.fingerprints.insert(number, fingerprint);
         }
@@ -336,7 +327,7 @@ impl RequestIds {
         while client.reply_bytes > MAX_REPLY_BYTES_PER_CLIENT && client.replies.len() > 1 {
             self.drop_reply(name, client, 0);
         }
-        while client.len() > MAX_REPLIES_PER_CLIENT || self.quota.is_none() && !client.dropped.is_empty() {
+        while client.len() > MAX_REPLIES_PER_CLIENT || self.is_legacy() && !client.dropped.is_empty() {
             let first_dropped = client.dropped.first();
             if client.replies.front().is_some_and(|(first, _)| first_dropped.is_none_or(|it| first < it)) {
                 self.drop_reply(name, client, 0);
@@ -501,18 +492,18 @@ impl RequestIds {
     }
 
     /// What a snapshot needs beside the serialized fields and the filter; `None` without a quota.
-    pub(crate) fn stored_quota_state(&self) -> Option<StoredQuotaState> {
+    pub(crate) fn stored_windows(&self) -> Option<StoredWindows> {
         let quota = self.quota?;
         let mut lists: Vec<_> = self.clients.values().map(|client| client.dropped.clone()).collect();
         if self.fingerprint_bytes > 0 {
             lists.extend(self.clients.values().map(|client| client.fingerprints.stored()));
         }
-        Some(StoredQuotaState { quota, seed: self.seed, lists })
+        Some(StoredWindows { quota, seed: self.seed, lists })
     }
 
     /// Completes a table that was just deserialized. Returns `false` if the parts do not fit.
-    pub(crate) fn restore(&mut self, stored: Option<(StoredQuotaState, Filter)>) -> bool {
-        if let Some((StoredQuotaState { quota, seed, lists }, mut filter)) = stored {
+    pub(crate) fn restore(&mut self, stored: Option<(StoredWindows, Filter)>) -> bool {
+        if let Some((StoredWindows { quota, seed, lists }, mut filter)) = stored {
             if ![self.clients.len(), 2 * self.clients.len()].contains(&lists.len()) || !filter.restore() {
                 return false;
             }
@@ -559,7 +550,7 @@ impl RequestIds {
 
     /// Whether writes with new IDs are being rejected.
     pub fn is_full(&self) -> bool {
-        self.lacks_room(true)
+        self.lacks_legacy_room(true)
     }
 
     /// The age of the latest reply that was dropped early, if that was within the retention time
@@ -630,205 +621,5 @@ impl RequestIds {
             assert!(fit || self.clients.len() <= 1, "clients exceed their quota");
         }
         assert!(self.departed.is_empty(), "an ID has left the table, and is in no origin's filter");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proto::request::outcome::Certificate;
-    use proto::values::reply::Reply;
-
-    const SMALL: Quota = Quota { history_bytes: 0, reply_bytes: 5_000, filter_bytes: 16_000 };
-    const LARGE: Quota = Quota::of_budget(128 << 20);
-
-    fn id(name: impl ToString, number: u64) -> ClientRequestId {
-        ClientRequestId::new(name.to_string(), number)
-    }
-
-    fn ms(ms: u64) -> Timestamp {
-        Timestamp::from_wall_ms(ms)
-    }
-
-    fn table(quota: Option<Quota>) -> RequestIds {
-        RequestIds { quota, ..RequestIds::default() }
-    }
-
-    /// Applies a write with a reply of this size, unless its ID is known. Returns whether it has.
-    fn write(table: &mut RequestIds, id: &ClientRequestId, bytes: usize, at_ms: u64) -> bool {
-        table.age(ms(at_ms));
-        let certificate = Certificate { as_of: ms(at_ms), ..Certificate::default() };
-        let is_new = table.repeated(id).is_none();
-        if is_new {
-            table.remember(id, Outcome::Done { reply: Reply::bulk(vec![0; bytes]), certificate }, ms(at_ms));
-        }
-        while table.quota.is_some_and(|quota| table.filter.bytes() > quota.filter_bytes) {
-            table.shrink_filter();
-        }
-        table.departed.clear();
-        is_new
-    }
-
-    fn has_reply(table: &RequestIds, id: &ClientRequestId) -> bool {
-        matches!(table.state_of(id), IdState::Replied(_))
-    }
-
-    fn through_snapshot(table: &RequestIds) -> RequestIds {
-        let bytes = postcard::to_vec(&(table, table.stored_quota_state().zip(Some(&table.filter)))).unwrap();
-        let (mut restored, stored): (RequestIds, _) = postcard::from_bytes(&bytes).unwrap();
-        assert!(restored.restore(stored));
-        RequestIds {
-            dropped_replies: table.dropped_replies,
-            early_drop: table.early_drop,
-            missed_retry: table.missed_retry,
-            ..restored
-        }
-    }
-
-    #[test]
-    fn the_newest_64_replies_of_a_client_are_kept_and_older_numbers_expire() {
-        for quota in [None, Some(LARGE)] {
-            let mut table = table(quota);
-            for number in 1..=65 {
-                assert!(write(&mut table, &id("c", number), 1, number));
-            }
-            assert!(has_reply(&table, &id("c", 2)) && has_reply(&table, &id("c", 65)));
-            assert_eq!(table.state_of(&id("c", 1)), IdState::BelowWindow);
-            table.age(ms(65 + IDEMPOTENT_REPLY_RETENTION_MS));
-            assert_eq!((table.is_empty(), table.bytes()), (true, 0));
-        }
-    }
-
-    #[test]
-    fn the_oldest_replies_are_dropped_and_their_ids_stay() {
-        let mut table = table(Some(SMALL));
-        for (at_ms, (name, number)) in (1..).zip([("busy", 1), ("idle", 1), ("busy", 3), ("busy", 4)]) {
-            assert!(write(&mut table, &id(name, number), 1_000, at_ms));
-        }
-        assert_eq!(table.state_of(&id("busy", 1)), IdState::Applied);
-        assert!(has_reply(&table, &id("idle", 1)), "replies go by their own age, not by their client's");
-        assert_eq!(table.state_of(&id("busy", 2)), IdState::New);
-        assert_eq!((table.take_dropped_replies(), table.early_drop_age_ms(5)), (1, Some(3)));
-        assert_eq!(table.early_drop_age_ms(4 + IDEMPOTENT_REPLY_RETENTION_MS), None);
-        table.note_retry(&id("idle", 1), ms(5));
-        assert!(!table.has_missed_retry(5));
-        table.note_retry(&id("busy", 1), ms(5));
-        assert!(table.has_missed_retry(5) && !table.has_missed_retry(5 + IDEMPOTENT_REPLY_RETENTION_MS));
-        assert!(write(&mut table, &id("large", 1), 9_000, 5) && has_reply(&table, &id("large", 1)));
-    }
-
-    #[test]
-    fn a_large_reply_displaces_its_clients_replies_but_not_their_ids() {
-        let mut table = table(Some(LARGE));
-        write(&mut table, &id("c", 2), 1, 1);
-        write(&mut table, &id("c", 3), MAX_REPLY_BYTES_PER_CLIENT, 2);
-        assert_eq!([1, 2].map(|number| table.state_of(&id("c", number))), [IdState::New, IdState::Applied]);
-    }
-
-    #[test]
-    fn more_names_than_protocol_13_allows_are_accepted_and_remembered() {
-        let mut table = table(Some(LARGE));
-        let names = MAX_IDEMPOTENT_CLIENTS + 5_000;
-        assert!((0..names).all(|name| write(&mut table, &id(name, 1), 1, 1)));
-        assert!((0..names).all(|name| table.repeated(&id(name, 1)).is_some()));
-        assert!(table.clients.len() < names && !table.is_full());
-    }
-
-    #[test]
-    fn a_client_that_was_replaced_by_hashes_keeps_its_window_for_the_retention_time() {
-        let mut table = table(Some(SMALL));
-        for number in 1..=70 {
-            assert!(write(&mut table, &id("c", 2 * number), 1, 1_000));
-        }
-        for name in 0..20 {
-            assert!(write(&mut table, &id(name, 1), 1, 1_001));
-        }
-        assert!(!table.clients.contains_key(&b"c"[..]));
-        table.keep_longer(5_000);
-        assert!(write(&mut table, &id("c", 141), 1, 5_999 + IDEMPOTENT_REPLY_RETENTION_MS));
-        let states = [12, 13, 14].map(|number| table.state_of(&id("c", number)));
-        assert_eq!(states, [IdState::BelowWindow, IdState::New, IdState::ProbablyApplied]);
-        table.age(ms(6_001 + IDEMPOTENT_REPLY_RETENTION_MS));
-        assert!(table.filter.is_empty());
-    }
-
-    #[test]
-    fn far_more_ids_than_fit_stay_within_the_quota_and_none_is_applied_twice() {
-        let mut table = table(Some(SMALL));
-        let whole_hashes = SMALL.filter_bytes / 9;
-        let mut applied = Vec::new();
-        for name in 0..5 * whole_hashes {
-            applied.extend(write(&mut table, &id(name, 1), 1, name + 1).then_some(name));
-            if name == whole_hashes {
-                assert!(table.filter.false_match_rate() < 1e-6);
-            } else if name == whole_hashes * 3 / 2 {
-                assert_eq!(applied.len() as u64, name + 1, "slightly shorter hashes reject no ID");
-            }
-        }
-        assert!(table.filter.false_match_rate() >= 1e-6);
-        assert!(table.bytes() <= SMALL.bytes());
-        assert!(applied.iter().all(|name| table.repeated(&id(name, 1)).is_some()));
-        assert_eq!(table.state_of(&id(0, 1)), IdState::ProbablyApplied);
-        assert_eq!(through_snapshot(&table), table);
-    }
-
-    /// Each batch has IDs of a few busy clients, out of order, and of many others.
-    #[test]
-    fn predictions_for_a_batch_come_true_and_snapshots_lose_nothing() {
-        let mut table = table(Some(Quota { filter_bytes: 4_000_000, ..SMALL }));
-        let mut applied = BTreeSet::new();
-        let mut predicted = 0;
-        for batch in 0..30_u64 {
-            let ids = (0..200_u64).map(|place| {
-                let random = xxhash_rust::xxh3::xxh3_64_with_seed(&place.to_le_bytes(), batch);
-                id(if place % 4 == 0 { random % 50 } else { 0 }, batch * 150 + (random >> 32) % 300)
-            });
-            let before = table.clone();
-            let mut earlier = BTreeSet::new();
-            for id in ids {
-                let is_predicted = before.stays_new(&id, &earlier);
-                let is_applied = write(&mut table, &id, 100, 1 + batch * 5_000);
-                assert!(is_applied || !is_predicted, "{id:?}");
-                assert!(!is_applied || applied.insert(id.clone()), "{id:?} was applied twice");
-                predicted += u64::from(is_predicted);
-                earlier.insert(id);
-            }
-            assert_eq!(through_snapshot(&table), table);
-        }
-        assert!(predicted > 3_000, "only {predicted} were predicted");
-    }
-
-    #[test]
-    fn the_tables_of_two_shards_are_merged() {
-        let mut one = table(None);
-        let mut two = table(Some(SMALL));
-        write(&mut one, &id("a", 1), 1, 5);
-        write(&mut two, &id("b", 7), 1, 1);
-        for name in 0..20 {
-            assert!(write(&mut two, &id(name, 1), 1_000, 2));
-        }
-        write(&mut two, &id("a", 2), 1, 9);
-        one.set_quota(SMALL, 7, ms(5));
-        one.join(&two, ms(9));
-        assert!(has_reply(&one, &id("a", 1)) && has_reply(&one, &id("a", 2)));
-        assert!((0..20).all(|name| one.repeated(&id(name, 1)).is_some()));
-        assert_eq!(
-            [7, 8].map(|number| one.state_of(&id("b", number))),
-            [IdState::ProbablyApplied, IdState::New]
-        );
-        one.age(ms(6 + IDEMPOTENT_REPLY_RETENTION_MS));
-        assert_eq!(one.clients.len(), 1, "each is as old as its newest write");
-    }
-
-    #[test]
-    fn a_client_is_forgotten_when_the_time_has_passed_and_not_when_clocks_were_set_forward() {
-        let mut table = table(None);
-        let hour_ms = 3_600_000;
-        write(&mut table, &id("c", 1), 1, 1_000);
-        table.keep_longer(hour_ms);
-        table.age(ms(2_000 + hour_ms));
-        assert!(has_reply(&table, &id("c", 1)));
-        table.age(ms(1_000 + hour_ms + IDEMPOTENT_REPLY_RETENTION_MS));
-        assert_eq!(table.state_of(&id("c", 1)), IdState::New);
     }
 }

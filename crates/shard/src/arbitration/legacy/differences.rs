@@ -1,0 +1,106 @@
+//! Where the earlier rules of a shard differ from today's, in the order in which they ended.
+
+use crate::arbitration::Arbitration;
+use crate::arbitration::contest::Contest;
+use instruments::marks::{Mark, reached};
+use proto::hlc::Timestamp;
+use proto::log::tentative::Operation;
+use proto::peer::versions::Rules;
+
+impl Arbitration {
+    /// Follows these rules from this time on. `seed` is that of the shard's filters.
+    pub(crate) fn adopt(&mut self, rules: Rules, seed: u64, at: Timestamp) {
+        if self.rules < Rules::MixedLevels && rules >= Rules::MixedLevels {
+            self.mixed_since = at;
+            self.keys.begin_queue(seed);
+        }
+        if self.rules < Rules::Parts && rules >= Rules::Parts {
+            self.parts_since = at;
+        }
+        self.rules = rules;
+    }
+
+    /// Whether the shard cannot resolve this write yet, because the write has a later form than the
+    /// shard's rules. It could not store what that form needs.
+    pub(in crate::arbitration) fn is_legacy_for(&self, operation: &Operation) -> bool {
+        self.has_legacy_histories() && !operation.has_legacy_lifetime()
+            || self.has_legacy_marks() && !operation.is_legacy()
+    }
+
+    /// Records a coverage mark if earlier rules will resolve this write, in the log or on a copy.
+    #[inline]
+    pub(in crate::arbitration) fn mark_legacy_write(&self, operation: &Operation) {
+        if self.rules < Rules::CURRENT || operation.is_legacy() {
+            reached(Mark::LegacyWrite);
+        }
+    }
+
+    /// Up to protocol 13, a history had no provenance, a shard did not record when a database was
+    /// flushed, and no expired value could be restored. So the removal of an absent key did not
+    /// count as a write.
+    #[inline]
+    pub(in crate::arbitration) fn has_legacy_histories(&self) -> bool {
+        self.rules < Rules::Quotas
+    }
+
+    /// Up to protocol 14, a write followed only what it had seen. A shard kept neither the commit
+    /// times of batches, nor marks of strong writes of elements, nor retries, and no hint made a
+    /// promise. A compacted write that had changed nothing left no hash of its own.
+    #[inline]
+    pub fn has_legacy_order(&self) -> bool {
+        self.rules < Rules::MixedLevels
+    }
+
+    /// Up to protocol 15, a history did not record which parts of its key a strong write had
+    /// written.
+    #[inline]
+    pub(crate) fn has_legacy_marks(&self) -> bool {
+        self.rules < Rules::Parts
+    }
+
+    /// Up to protocol 16, a compacted history left hashes without times or parts (`traces`). A write
+    /// of the whole value lost to any of them, and a write of a compacted key was compared with
+    /// every element. What a hash had spared, or made a write inherit, was not recorded. The time at
+    /// which a key got its expiry was forgotten if only the item had it.
+    #[inline]
+    pub(crate) fn has_legacy_summary(&self) -> bool {
+        self.rules < Rules::ExactReplies
+    }
+
+    /// Up to protocol 16, a shard neither held expired values, nor recorded what a renewal had not
+    /// brought back.
+    #[inline]
+    pub(crate) fn has_legacy_expired_values(&self) -> bool {
+        self.rules < Rules::ExactReplies
+    }
+
+    /// Up to protocol 16, a moved write did not hold the expiry for its renewal, and an origin's own
+    /// claim could be its rival. A write started afresh also after its own origin's deletion.
+    #[inline]
+    pub(in crate::arbitration) fn has_legacy_lifetimes(&self) -> bool {
+        self.rules < Rules::ExactReplies
+    }
+
+    /// Up to protocol 16, a write that followed a retry followed only a weak first attempt, and not
+    /// the commits before that.
+    #[inline]
+    pub(in crate::arbitration) fn has_legacy_retries(&self) -> bool {
+        self.rules < Rules::ExactReplies
+    }
+
+    /// Up to protocol 16, a write of a stream counted as a change if an earlier command of its
+    /// transaction had changed the key.
+    #[inline]
+    pub(in crate::arbitration) fn has_legacy_stream_marks(&self) -> bool {
+        self.rules < Rules::ExactReplies
+    }
+}
+
+impl Contest<'_> {
+    /// A hint of protocol 14 or earlier is *blind*: it follows nothing, and no promise has waited
+    /// for it. So it loses to anything that may have been forgotten.
+    #[inline]
+    pub(in crate::arbitration) fn is_legacy_hint(&self) -> bool {
+        self.operation.dot.origin.is_hints() && self.operation.has_legacy_order()
+    }
+}
