@@ -3,7 +3,7 @@
 //! A fixed head is followed by the sections that `sections!` lists below. Those after the last one
 //! that a shard needs are omitted (`table_sections`), so a new section goes at the end.
 
-use crate::arbitration::{Arbitration, ExpiredValues, LaterHistory, LaterSection, MixedSection, StoredParts};
+use crate::arbitration::{Arbitration, ExpiredValues, Provenance, StoredProvenance, StoredStrongWrites, StoredParts};
 use crate::batch::Batches;
 use crate::bookkeeping::AppliedQuota;
 use crate::change_history::{Account, ChangeHistory, StoredChangeHistory};
@@ -49,8 +49,8 @@ sections! {
     /// The staged values of the prepared batch.
     staged: &'a [Bytes] => Vec<Bytes>,
     /// The quota, the windows of request IDs, and the provenance of the histories.
-    bookkeeping: (Option<AppliedQuota>, Option<StoredWindows>, LaterSection<&'a LaterHistory>)
-        => (Option<AppliedQuota>, Option<StoredWindows>, LaterSection),
+    bookkeeping: (Option<AppliedQuota>, Option<StoredWindows>, StoredProvenance<&'a Provenance>)
+        => (Option<AppliedQuota>, Option<StoredWindows>, StoredProvenance),
     /// The filters of the listed origins, and that of the clients.
     filters: Option<(&'a OriginFilters, &'a Filter)> => Option<(OriginFilters, Filter)>,
     /// The account of each change.
@@ -62,7 +62,7 @@ sections! {
     /// The filters for hints.
     hint_filters: Option<&'a Rows> => Option<Rows>,
     /// The marks and commit times of strong writes.
-    strong_writes: MixedSection<'a> => MixedSection<'static>,
+    strong_writes: StoredStrongWrites<'a> => StoredStrongWrites<'static>,
     /// Since when the histories record parts, and the parts of each.
     parts: (Timestamp, Vec<StoredParts>) => (Timestamp, Vec<StoredParts>),
     /// The large values that wait for their writes.
@@ -101,7 +101,7 @@ impl ShardMachine {
             batches: (batches, !batches.is_unused()),
             changes: (history, history.is_some()),
             staged: (staged, !staged.is_empty()),
-            bookkeeping: ((self.quota, dedup.ids.stored_windows(), arbitration.later_section()), has_quota),
+            bookkeeping: ((self.quota, dedup.ids.stored_windows(), arbitration.stored_provenance()), has_quota),
             filters: (with_filters.then(|| (filters, dedup.ids.filter())), has_quota),
             accounts: (
                 history.map(ChangeHistory::accounts).unwrap_or_default(),
@@ -110,7 +110,7 @@ impl ShardMachine {
             migration: (self.migration, self.migration != Stage::default()),
             rules: (self.rules().version(), has_rules),
             hint_filters: (with_filters.then(|| filters.rows_of_hints()), has_rules),
-            strong_writes: (arbitration.mixed_section(), has_rules),
+            strong_writes: (arbitration.stored_strong_writes(), has_rules),
             parts: (arbitration.stored_parts(), has_parts),
             uploads: (uploads, !uploads.is_empty()),
             summary: ((filters.summary(), &arbitration.expired_values), has_summary),
@@ -193,7 +193,7 @@ impl Head {
         let (mut filters, of_clients) = read.filters.take()??;
         let version = read.rules.unwrap_or_default();
         let rules = Rules::of_version(version);
-        let strong_writes = if version == 0 { MixedSection::default() } else { read.strong_writes.take()? };
+        let strong_writes = if version == 0 { StoredStrongWrites::default() } else { read.strong_writes.take()? };
         let (parts_since, parts) = read.parts.take().unwrap_or_default();
         let (summary, expired_values) = read.summary.take().unwrap_or_default();
         arbitration.expired_values = expired_values;
@@ -201,7 +201,7 @@ impl Head {
             && rules.version() == version
             && dedup.ids.restore(Some((windows?, of_clients)))
             && arbitration.restore(provenance)
-            && arbitration.restore_mixed(rules, filters.seed(), strong_writes)
+            && arbitration.restore_strong_writes(rules, filters.seed(), strong_writes)
             && arbitration.restore_parts(parts_since, parts)
             && arbitration.expired_values.restore()
             && summary.is_none() == arbitration.has_legacy_summary()

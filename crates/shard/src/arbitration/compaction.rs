@@ -61,8 +61,8 @@ impl Arbitration {
                     filters.forget(key, LegacyTrace::StrongElement(hash), &|_| at);
                 }
             }
-            history.later.coverage.is_partial = true;
-            history.later.forgotten = history.later.forgotten.max(tier.newest);
+            history.provenance.coverage.is_partial = true;
+            history.provenance.forgotten = history.provenance.forgotten.max(tier.newest);
             self.compacted = self.compacted.max(tier.newest);
         });
     }
@@ -73,7 +73,7 @@ fn note_key(history: &KeyHistory, subject: Subject, is_unversioned: bool, filter
     let strong = history.strong.max(unattributed);
     filters.note(subject, Fact::Value, Author::Strong, history.whole.max(unattributed));
     note_winner(subject, Fact::Value, history.whole_winner, filters);
-    filters.note(subject, Fact::Timed, Author::Strong, history.later.timed);
+    filters.note(subject, Fact::Timed, Author::Strong, history.provenance.timed);
     // The legacy rules do not record which parts a write had.
     let mut expiry = history.parts.map_or(history.last_write(), |parts| parts.expiry);
     let opaque = history.parts.map_or(history.last_write(), |parts| parts.opaque);

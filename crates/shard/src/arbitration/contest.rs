@@ -69,8 +69,8 @@ impl Known {
                 &implied
             }
         };
-        let is_partial = history.later.coverage.is_partial;
-        let forgotten = history.later.forgotten;
+        let is_partial = history.provenance.coverage.is_partial;
+        let forgotten = history.provenance.forgotten;
         let mut parts = history.parts.unwrap_or_else(|| arbitration.estimated_parts(history, state, key));
         if parts.deleted == PartTimes::DELETION_IN_SUMMARY {
             let deletions = filters.dated(origin, key, Trace::Deletion).map(|dated| dated.at);
@@ -84,7 +84,7 @@ impl Known {
         let is_rival = |winner: &Winner| winner.dot.origin != origin || arbitration.has_legacy_lifetimes();
         // A range of ranks has no time that it has heard of.
         let follows_only_seen = operation.has_legacy_order() || operation.heard.time < operation.seen;
-        let retried = match history.later.retries() {
+        let retried = match history.provenance.retries() {
             Some(retries) if !arbitration.has_legacy_retries() && !follows_only_seen => {
                 retries.latest_before(operation)
             }
@@ -96,7 +96,7 @@ impl Known {
             strong: history.strong,
             winner: history.winner,
             expiry_winner: history.expiry_winner().filter(is_rival),
-            timed: history.later.timed,
+            timed: history.provenance.timed,
             deleted,
             is_partial,
             forgotten,
@@ -292,7 +292,7 @@ impl Contest<'_> {
     }
 
     pub(super) fn retries(&self) -> Option<&Retries> {
-        self.history()?.later.retries()
+        self.history()?.provenance.retries()
     }
 }
 

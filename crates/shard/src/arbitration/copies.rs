@@ -135,7 +135,7 @@ impl Contest<'_> {
             && !self.operation.may_need_copy(&lifetime)
             && !dot.origin.is_hints()
             && !self.arbitration.planted.is(Planted::MissedExpiryIgnored)
-            && (self.history().is_some_and(|history| history.later.timed > seen)
+            && (self.history().is_some_and(|history| history.provenance.timed > seen)
                 || self.place.has_writes_after(seen) && self.filters.may_be_timed(dot.origin, self.key, seen))
     }
 

@@ -11,7 +11,7 @@ use super::Arbitration;
 use super::commit_times::CommitTimes;
 use super::copies::Supply;
 use super::key_histories::KeyHistory;
-use super::later_history::LaterHistory;
+use super::provenance::Provenance;
 use super::overlay::{Fate, OverlayWrite};
 use super::parts::StoredParts;
 use super::resolver::{Context, Scene, rule};
@@ -56,7 +56,7 @@ pub struct KeptValue {
 /// The encoding in the journal. From the shard's first `LogEntry::Rules` on, it is followed by
 /// the rules, the strong marks, the commit times and the retries. What the rule of parts has
 /// recorded comes last.
-type Stored = (Option<Bytes>, KeyHistory, LaterHistory, [Timestamp; 3], Dots, BTreeSet<Dot>);
+type Stored = (Option<Bytes>, KeyHistory, Provenance, [Timestamp; 3], Dots, BTreeSet<Dot>);
 
 impl KeptValue {
     /// A key's committed value, even if it is overdue.
@@ -367,11 +367,11 @@ impl KeptValue {
         includes.join(others);
         let item = self.item.as_ref().map(|item| encode_item(key, item));
         let times = [self.gc_floor, self.horizon, self.as_of];
-        let stored = (item, &self.history, &self.history.later, times, &includes, &self.duplicates);
+        let stored = (item, &self.history, &self.history.provenance, times, &includes, &self.duplicates);
         let parts = StoredParts::of(&self.history);
         let strong = &self.history.elements.strong;
         let rules = (self.rules.0.version(), self.rules.1);
-        let mixed = (rules, strong, &self.commit_times, self.history.later.retries());
+        let mixed = (rules, strong, &self.commit_times, self.history.provenance.retries());
         let encoded = match rules {
             _ if !parts.is_empty() => postcard::to_vec(&(stored, mixed, parts)),
             (0, _) => postcard::to_vec(&stored),
@@ -382,7 +382,7 @@ impl KeptValue {
 
     /// Decodes a value from the journal. `None` if the bytes are invalid.
     pub fn decode(bytes: &[u8]) -> Option<KeptValue> {
-        let ((item, mut history, mut later, [gc_floor, horizon, as_of], includes, duplicates), rest) =
+        let ((item, mut history, mut provenance, [gc_floor, horizon, as_of], includes, duplicates), rest) =
             postcard::take_from_bytes::<Stored>(bytes).ok()?;
         let mut rules = (0, Timestamp::ZERO);
         let mut commit_times = CommitTimes::default();
@@ -390,14 +390,14 @@ impl KeptValue {
             let (retries, parts);
             ((rules, history.elements.strong, commit_times, retries), parts) =
                 postcard::take_from_bytes(rest).ok()?;
-            later.restore_retries(retries);
+            provenance.restore_retries(retries);
             if !parts.is_empty() && !postcard::from_bytes::<StoredParts>(parts).ok()?.add_to(&mut history) {
                 return None;
             }
         }
         let rules = (Rules::of_version(rules.0), rules.1);
         let item = item.map(|item| decode_item(&item)).transpose().ok()?;
-        let history = KeyHistory { later, ..history };
+        let history = KeyHistory { provenance, ..history };
         Some(KeptValue { item, history, commit_times, rules, gc_floor, horizon, as_of, includes, duplicates })
     }
 }

@@ -8,7 +8,7 @@
 
 use super::element_marks::ElementMarks;
 use super::history_queue::{HistoryQueue, Place};
-use super::later_history::LaterHistory;
+use super::provenance::Provenance;
 use super::parts::{MarkDetail, PartTimes};
 use super::retries::Retries;
 use super::strong_marks::StrongMarks;
@@ -105,7 +105,7 @@ pub(super) struct KeyHistory {
     pub(super) elements: ElementMarks,
     /// What only a shard with a quota records.
     #[serde(skip)]
-    pub(super) later: LaterHistory,
+    pub(super) provenance: Provenance,
     /// `None` if the legacy rules have changed the key last. It is encoded separately.
     #[serde(skip)]
     pub(super) parts: Option<PartTimes>,
@@ -143,7 +143,7 @@ impl KeyHistory {
             + names
             + 32 * self.dots.len()
             + self.elements.bytes()
-            + self.later.heap_bytes()
+            + self.provenance.heap_bytes()
             + self.parts.map_or(0, |_| PartTimes::BYTES)
     }
 }
@@ -163,12 +163,12 @@ pub(super) enum Located {
 }
 
 /// A key with both parts of its history.
-type StoredChangeHistory<'a> = (Cow<'a, [u8]>, Cow<'a, KeyHistory>, Cow<'a, LaterHistory>);
+type QueuedHistory<'a> = (Cow<'a, [u8]>, Cow<'a, KeyHistory>, Cow<'a, Provenance>);
 
 /// The snapshot encoding of the queued histories, and of the strong marks and retries of all.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct StoredQueue<'a> {
-    queued: Vec<StoredChangeHistory<'a>>,
+    queued: Vec<QueuedHistory<'a>>,
     /// For each history of the index in the order of the keys, and then for each queued one.
     strong_marks: Vec<Option<Cow<'a, StrongMarks>>>,
     /// The keys that have had retries.
@@ -225,16 +225,16 @@ impl KeyHistories {
     }
 
     /// The later part of each history, in the order of their keys.
-    pub(super) fn later_histories(&self) -> Vec<&LaterHistory> {
-        self.keys.values().map(|history| &history.later).collect()
+    pub(super) fn provenances(&self) -> Vec<&Provenance> {
+        self.keys.values().map(|history| &history.provenance).collect()
     }
 
     /// Completes histories that were just deserialized. Returns `false` if the numbers differ.
-    pub(super) fn restore(&mut self, later_histories: Vec<LaterHistory>) -> bool {
-        let is_complete = later_histories.len() == self.keys.len();
-        for (history, later) in self.keys.values_mut().zip(later_histories) {
-            self.bytes += later.heap_bytes();
-            history.later = later;
+    pub(super) fn restore(&mut self, provenances: Vec<Provenance>) -> bool {
+        let is_complete = provenances.len() == self.keys.len();
+        for (history, provenance) in self.keys.values_mut().zip(provenances) {
+            self.bytes += provenance.heap_bytes();
+            history.provenance = provenance;
         }
         is_complete
     }
@@ -246,12 +246,12 @@ impl KeyHistories {
 
     pub(super) fn stored_queue(&self) -> StoredQueue<'_> {
         let queued = self.queue.iter().map(|(key, history)| {
-            (Cow::Borrowed(&key[..]), Cow::Borrowed(history), Cow::Borrowed(&history.later))
+            (Cow::Borrowed(&key[..]), Cow::Borrowed(history), Cow::Borrowed(&history.provenance))
         });
         let strong_marks = self.iter().map(|(_, it)| it.elements.strong.as_deref().map(Cow::Borrowed));
         let retries = self
             .iter()
-            .filter_map(|(key, it)| Some((Cow::Borrowed(&key[..]), Cow::Borrowed(it.later.retries()?))));
+            .filter_map(|(key, it)| Some((Cow::Borrowed(&key[..]), Cow::Borrowed(it.provenance.retries()?))));
         StoredQueue {
             queued: queued.collect(),
             strong_marks: strong_marks.collect(),
@@ -267,15 +267,15 @@ impl KeyHistories {
         for (history, strong) in self.keys.values_mut().zip(&mut strong_marks) {
             history.elements.strong = strong;
         }
-        for ((key, history, later), strong) in queued.into_iter().zip(strong_marks) {
-            let mut history = Box::new(KeyHistory { later: later.into_owned(), ..history.into_owned() });
+        for ((key, history, provenance), strong) in queued.into_iter().zip(strong_marks) {
+            let mut history = Box::new(KeyHistory { provenance: provenance.into_owned(), ..history.into_owned() });
             history.elements.strong = strong;
             is_valid &= self.indexed(&key).is_none() && self.queue.push(&key, history).is_ok();
         }
         self.bytes = self.iter().map(|(key, history)| history.bytes(key)).sum();
         for (key, retries) in retries {
             is_valid &= self.get(&key).is_some_and(KeyHistory::has_weak_writes);
-            self.change_in_place(&key, |history| history.later.restore_retries(Some(retries.into_owned())));
+            self.change_in_place(&key, |history| history.provenance.restore_retries(Some(retries.into_owned())));
         }
         is_valid
     }

@@ -42,7 +42,7 @@ mod history_queue;
 mod kept_value;
 mod key_histories;
 mod key_view;
-mod later_history;
+mod provenance;
 mod legacy;
 pub mod overlay;
 mod pairs;
@@ -77,7 +77,7 @@ pub use commit_times::commit_time_room;
 use conflicts::Conflicts;
 use instruments::Planted;
 use key_histories::{KeyHistories, KeyHistory, StoredQueue};
-pub(crate) use later_history::LaterHistory;
+pub(crate) use provenance::Provenance;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::log::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
@@ -118,7 +118,7 @@ impl Verdict {
 
 /// The snapshot encoding of what the histories have lost or stand for.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct LaterSection<History = LaterHistory> {
+pub(super) struct StoredProvenance<History = Provenance> {
     compacted: Timestamp,
     flushed_databases: Vec<(Database, Timestamp)>,
     /// One for each history.
@@ -127,7 +127,7 @@ pub(super) struct LaterSection<History = LaterHistory> {
 
 /// The snapshot encoding of the marks and commit times of strong writes.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct MixedSection<'a> {
+pub(super) struct StoredStrongWrites<'a> {
     since: Timestamp,
     queue: StoredQueue<'a>,
     commit_times: CommitTimes,
@@ -213,14 +213,14 @@ impl Arbitration {
     }
 
     /// What a snapshot needs to tell when each strong write was committed.
-    pub(super) fn mixed_section(&self) -> MixedSection<'_> {
+    pub(super) fn stored_strong_writes(&self) -> StoredStrongWrites<'_> {
         let queue = self.keys.stored_queue();
         let commit_times = self.commit_times.clone();
-        MixedSection { since: self.mixed_since, queue, commit_times }
+        StoredStrongWrites { since: self.mixed_since, queue, commit_times }
     }
 
     /// Adds that section after `restore`. Returns `false` if it does not fit.
-    pub(super) fn restore_mixed(&mut self, rules: Rules, seed: u64, section: MixedSection<'_>) -> bool {
+    pub(super) fn restore_strong_writes(&mut self, rules: Rules, seed: u64, section: StoredStrongWrites<'_>) -> bool {
         self.rules = Rules::Original;
         self.adopt(rules, seed, section.since);
         if self.has_legacy_order() {
@@ -300,13 +300,13 @@ impl Arbitration {
     }
 
     /// What a snapshot needs beside the serialized fields.
-    pub(super) fn later_section(&self) -> LaterSection<&LaterHistory> {
+    pub(super) fn stored_provenance(&self) -> StoredProvenance<&Provenance> {
         let flushed_databases = self.flushed_databases.clone();
-        LaterSection { compacted: self.compacted, flushed_databases, histories: self.keys.later_histories() }
+        StoredProvenance { compacted: self.compacted, flushed_databases, histories: self.keys.provenances() }
     }
 
     /// Completes a state that was just deserialized. Returns `false` if the section does not fit.
-    pub(super) fn restore(&mut self, section: LaterSection) -> bool {
+    pub(super) fn restore(&mut self, section: StoredProvenance) -> bool {
         self.compacted = section.compacted;
         self.flushed_databases = section.flushed_databases;
         self.keys.restore(section.histories)
@@ -522,7 +522,7 @@ impl Arbitration {
         };
         history.parts = self.parts_of_version(key, version, past);
         if has_expiry && history.parts.is_some_and(|parts| parts.expiry == version) {
-            history.later.timed = version;
+            history.provenance.timed = version;
         }
         history
     }
@@ -585,7 +585,7 @@ pub fn strong_time<'a>(shard: impl Into<Committed<'a>>, key: &[u8]) -> Timestamp
         Some(versions) if at > Timestamp::ZERO => at.min(versions.written_by(key)),
         _ => at,
     };
-    let of = |history: &KeyHistory| history.strong.max(limit(history.later.forgotten));
+    let of = |history: &KeyHistory| history.strong.max(limit(history.provenance.forgotten));
     let implied = || of(&shard.arbitration.implied_history(shard.state, key));
     shard.arbitration.keys.get(key).map_or_else(implied, of).max(shard.arbitration.flush_of_database(key))
 }

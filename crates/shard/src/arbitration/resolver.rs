@@ -205,7 +205,7 @@ impl<'a> Resolver<'a> {
         let new = || KeyHistory::new(strong).with_unknown_past(is_partial, forgotten);
         let timed = if self.arbitration.has_legacy_summary() { Timestamp::ZERO } else { timed };
         self.arbitration.keys.update(self.key, new, |history| {
-            history.later.timed = history.later.timed.max(timed);
+            history.provenance.timed = history.provenance.timed.max(timed);
             history.parts = has_parts.then(|| history.parts.unwrap_or(parts));
             change(history, at);
             history.advance(at, is_modified);

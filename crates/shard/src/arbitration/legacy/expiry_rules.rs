@@ -154,7 +154,7 @@ impl Resolver<'_> {
             }
         };
         if lifetime.until_ms.is_some() && !operation.writes().all(Write::replaces_value) {
-            self.update_history(|history, at| history.later.timed = at);
+            self.update_history(|history, at| history.provenance.timed = at);
         }
         resolution
     }
@@ -262,7 +262,7 @@ impl Resolver<'_> {
             let history =
                 if lifetime.is_over_at(time.wall_ms()) { None } else { self.arbitration.keys.get(self.key) };
             let changed =
-                history.map_or(item.version, |it| it.written_by_others(dot.origin).max(it.later.forgotten));
+                history.map_or(item.version, |it| it.written_by_others(dot.origin).max(it.provenance.forgotten));
             matches!(self.place, Context::Log(_)) && lifetime.is_over_at(changed.min(item.version).wall_ms())
         };
         let removed = item.filter(is_late).map(|item| Loss::LateExpiry(encode_item(self.key, item)));

@@ -136,8 +136,8 @@ impl<'a> Resolver<'a> {
                 // This write beat the newest write of each element. So the newest strong write of
                 // any of them now counts for all.
                 let strong = if forgets_strong { Timestamp::ZERO } else { history.strong };
-                let KeyHistory { resolved_at, later, .. } = std::mem::take(history);
-                *history = KeyHistory { resolved_at, later, ..KeyHistory::new(strong) };
+                let KeyHistory { resolved_at, provenance, .. } = std::mem::take(history);
+                *history = KeyHistory { resolved_at, provenance, ..KeyHistory::new(strong) };
             }
             history.whole_winner = overtaken.or(Some(Winner::of(stamp, at)));
             history.winner = overtaken.or(history.winner);
@@ -225,7 +225,7 @@ impl<'a> Resolver<'a> {
         for &name in names {
             let Some(mut element) = history.elements.take(name) else { continue };
             element.adds.retain(|&(dot, at)| {
-                !has_observed(self.operation, follows, history.later.retries(), dot, at)
+                !has_observed(self.operation, follows, history.provenance.retries(), dot, at)
             });
             // A late assignment of a score must still lose to the strong write. A set's member is
             // only ever added.

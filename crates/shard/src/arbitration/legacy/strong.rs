@@ -40,7 +40,7 @@ impl StrongWrite<'_> {
                     self.arbitration.keys.update(
                         key,
                         || KeyHistory::strongly(at),
-                        |history| history.later.timed = at,
+                        |history| history.provenance.timed = at,
                     );
                 }
                 result
@@ -128,10 +128,10 @@ impl StrongWrite<'_> {
                     .arbitration
                     .keys
                     .get(key)
-                    .map(|it| (it.later.timed, it.modified_at()))
+                    .map(|it| (it.provenance.timed, it.modified_at()))
                     .unwrap_or_default();
                 let mut tombstone = mark();
-                tombstone.later.timed = timed;
+                tombstone.provenance.timed = timed;
                 if !was_there && !self.arbitration.has_legacy_histories() {
                     tombstone.resolved_at = modified_at;
                     tombstone.advance(at, false);
@@ -204,9 +204,9 @@ impl StrongWrite<'_> {
 
 /// Replaces a key's history by a tombstone, after a write that has read and deleted the key.
 fn note_deletion(arbitration: &mut Arbitration, key: &[u8], at: Timestamp) {
-    let KeyHistory { dots, folded, later, .. } = arbitration.keys.take(key).unwrap_or_default();
+    let KeyHistory { dots, folded, provenance, .. } = arbitration.keys.take(key).unwrap_or_default();
     let mut tombstone = KeyHistory { dots, folded, ..KeyHistory::strongly(at) };
-    tombstone.later.timed = later.timed;
+    tombstone.provenance.timed = provenance.timed;
     arbitration.keys.put(key, tombstone);
 }
 
@@ -277,7 +277,7 @@ impl StrongWrite<'_> {
         let at = self.at;
         let result = self.write_unnamed(key, self.locate(key), |history, is_changed| {
             if was_permanent && is_changed {
-                history.later.timed = at;
+                history.provenance.timed = at;
             }
         });
         Some(result)

@@ -22,7 +22,7 @@ pub(in crate::arbitration) fn leave_traces(
         |origin| Some(history.written_by_others(origin)).filter(|at| *at > whole(origin)).unwrap_or_default();
     filters.forget(key, LegacyTrace::Whole, &whole);
     filters.forget(key, LegacyTrace::Part, &part);
-    filters.forget(key, LegacyTrace::Timed, &|_| history.later.timed);
+    filters.forget(key, LegacyTrace::Timed, &|_| history.provenance.timed);
     for &(hash, at) in history.elements.hashed().flat_map(|marks| marks.iter()) {
         filters.forget(key, LegacyTrace::StrongElement(hash), &|_| at);
     }

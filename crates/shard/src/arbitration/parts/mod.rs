@@ -71,7 +71,7 @@ impl<'a> Resolver<'a> {
             start @ (Start::AsItIs | Start::Inheriting) => self.run_from(start, None, lifetime),
         };
         if lifetime.until_ms.is_some() {
-            self.update_history(|history, at| history.later.timed = at);
+            self.update_history(|history, at| history.provenance.timed = at);
         }
         resolution
     }

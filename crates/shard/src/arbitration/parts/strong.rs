@@ -276,9 +276,9 @@ impl StrongWrite<'_> {
         let mut history = KeyHistory { parts, resolved_at: old.modified_at(), ..KeyHistory::new(at) };
         history.advance(at, effect.is_modified);
         if !effect.is_present {
-            history.later.timed = old.later.timed;
+            history.provenance.timed = old.provenance.timed;
         } else if self.state.get(key).is_some_and(|item| item.expires_at_ms().is_some()) {
-            history.later.timed = at;
+            history.provenance.timed = at;
         }
         if has_dependencies {
             history.dots = old.dots;
@@ -306,8 +306,8 @@ impl StrongWrite<'_> {
                     let renewed = history.expiry_winner().map_or(Timestamp::ZERO, |winner| winner.at);
                     is_needed = !effect.has_version
                         || history.has_dependencies()
-                        || parts.expiry.max(renewed).max(history.later.timed) > gc_floor
-                        || history.later.coverage.is_partial && compacted > gc_floor;
+                        || parts.expiry.max(renewed).max(history.provenance.timed) > gc_floor
+                        || history.provenance.coverage.is_partial && compacted > gc_floor;
                 });
                 !is_needed && self.arbitration.keys.take(key).is_some()
             }
@@ -356,7 +356,7 @@ impl StrongWrite<'_> {
                 history.weak_writes().expiry_winner = None;
             }
             if is_first {
-                history.later.timed = at;
+                history.provenance.timed = at;
             }
             if has_written_value {
                 history.whole = at;

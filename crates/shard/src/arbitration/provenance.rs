@@ -11,7 +11,7 @@ use proto::log::tentative::{Dot, Dots, Operation, Origin};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct LaterHistory {
+pub(crate) struct Provenance {
     pub(super) coverage: Coverage,
     /// No write in the filters that changed the key is later than this. It is zero if the key
     /// cannot have existed.
@@ -62,7 +62,7 @@ impl From<StoredCoverage> for Coverage {
     }
 }
 
-impl LaterHistory {
+impl Provenance {
     /// About how much memory it owns.
     pub(super) fn heap_bytes(&self) -> usize {
         let retries = self.retries().map_or(0, Retries::bytes);
@@ -118,14 +118,14 @@ impl WeakWrites {
 impl KeyHistory {
     /// Makes this the history of a key whose earlier writes may be in the filters.
     pub(super) fn with_unknown_past(mut self, is_partial: bool, forgotten: Timestamp) -> KeyHistory {
-        self.later.coverage.is_partial = is_partial;
-        self.later.forgotten = forgotten;
+        self.provenance.coverage.is_partial = is_partial;
+        self.provenance.forgotten = forgotten;
         self
     }
 
     /// The newest change that `WATCH` detects; zero if the history has none.
     pub(super) fn modified_at(&self) -> Timestamp {
-        let Coverage { ends_unmodified, modified_at, .. } = self.later.coverage;
+        let Coverage { ends_unmodified, modified_at, .. } = self.provenance.coverage;
         if ends_unmodified { modified_at } else { self.resolved_at }
     }
 
@@ -133,24 +133,24 @@ impl KeyHistory {
     /// found the key absent and left it so count as no modification.
     pub(super) fn advance(&mut self, at: Timestamp, is_modified: bool) {
         let modified_at = if is_modified { Timestamp::ZERO } else { self.modified_at() };
-        self.later.coverage = Coverage { ends_unmodified: !is_modified, modified_at, ..self.later.coverage };
+        self.provenance.coverage = Coverage { ends_unmodified: !is_modified, modified_at, ..self.provenance.coverage };
         self.resolved_at = self.resolved_at.max(at);
     }
 
     /// Whether it has a record of tentative writes.
     pub(super) fn has_weak_writes(&self) -> bool {
-        self.later.weak.is_some()
+        self.provenance.weak.is_some()
     }
 
     /// The record of the tentative writes, to be changed.
     pub(super) fn weak_writes(&mut self) -> &mut WeakWrites {
         let unattributed = self.unattributed();
-        self.later.weak.get_or_insert_with(|| Box::new(WeakWrites { unattributed, ..WeakWrites::default() }))
+        self.provenance.weak.get_or_insert_with(|| Box::new(WeakWrites { unattributed, ..WeakWrites::default() }))
     }
 
     /// The time up to which the key had tentative writes whose origins are not on record.
     pub(super) fn unattributed(&self) -> Timestamp {
-        match &self.later.weak {
+        match &self.provenance.weak {
             Some(weak) => weak.unattributed,
             None => self.winner.map_or(Timestamp::ZERO, |_| self.resolved_at),
         }
@@ -158,7 +158,7 @@ impl KeyHistory {
 
     /// The author and time of the latest tentative write, and the latest time of other origins.
     pub(super) fn weak_authors(&self) -> impl Iterator<Item = (Author, Timestamp)> {
-        let latest = self.later.weak.as_ref().and_then(|weak| Some((weak.latest?, weak.of_others)));
+        let latest = self.provenance.weak.as_ref().and_then(|weak| Some((weak.latest?, weak.of_others)));
         latest.into_iter().flat_map(|((origin, at), of_others)| {
             [(Author::Origin(origin), at), (Author::Unknown, of_others)]
         })
@@ -166,7 +166,7 @@ impl KeyHistory {
 
     /// The origins that have removed something, each with a time by which it has.
     pub(super) fn removers(&self) -> impl Iterator<Item = (Origin, Timestamp)> {
-        self.later.weak.iter().flat_map(|weak| {
+        self.provenance.weak.iter().flat_map(|weak| {
             weak.removed.iter().map(|dot| match weak.latest {
                 Some((origin, at)) if origin == dot.origin => (origin, at),
                 _ => (dot.origin, weak.of_others),
@@ -176,7 +176,7 @@ impl KeyHistory {
 
     /// The latest write of the key, whether or not it changed anything.
     pub(super) fn last_write(&self) -> Timestamp {
-        let tentative = self.later.weak.as_ref().and_then(|weak| weak.latest);
+        let tentative = self.provenance.weak.as_ref().and_then(|weak| weak.latest);
         self.strong.max(self.unattributed()).max(tentative.map_or(Timestamp::ZERO, |(_, at)| at))
     }
 
@@ -187,7 +187,7 @@ impl KeyHistory {
 
     /// The latest write of the key that was weak, and of another origin than this.
     pub(super) fn written_weakly_by_others(&self, origin: Origin) -> Timestamp {
-        let tentative = self.later.weak.as_ref().map_or(Timestamp::ZERO, |weak| match weak.latest {
+        let tentative = self.provenance.weak.as_ref().map_or(Timestamp::ZERO, |weak| match weak.latest {
             Some((of, at)) if of != origin => at,
             _ => weak.of_others,
         });
@@ -201,12 +201,12 @@ impl KeyHistory {
 
     /// The newest tentative change of the expiry.
     pub(super) fn expiry_winner(&self) -> Option<Winner> {
-        self.later.weak.as_ref()?.expiry_winner
+        self.provenance.weak.as_ref()?.expiry_winner
     }
 
     /// Whether these dots omit a removal.
     pub(super) fn has_removal_outside(&self, dots: &Dots) -> bool {
-        self.later
+        self.provenance
             .weak
             .as_ref()
             .is_some_and(|weak| weak.removed.iter().any(|dot| dot.number > dots.of(dot.origin)))
@@ -219,7 +219,7 @@ impl KeyHistory {
 
     /// Whether `note_supplied` was called for an earlier write of the same origin and value.
     pub(super) fn was_supplied(&self, operation: &Operation) -> bool {
-        self.later.weak.as_ref().is_some_and(|weak| weak.supplied == value_of(operation))
+        self.provenance.weak.as_ref().is_some_and(|weak| weak.supplied == value_of(operation))
     }
 }
 
@@ -236,8 +236,8 @@ mod tests {
         let mut history = KeyHistory::strongly(Timestamp(3)).with_unknown_past(true, Timestamp(1));
         for (at, is_modified, modified_at) in [(4, false, 3), (5, false, 3), (5, true, 5), (6, false, 5)] {
             history.advance(Timestamp(at), is_modified);
-            let bytes = postcard::to_vec(&history.later).expect("encoding to memory cannot fail");
-            assert_eq!(postcard::from_bytes(&bytes), Ok(history.later.clone()));
+            let bytes = postcard::to_vec(&history.provenance).expect("encoding to memory cannot fail");
+            assert_eq!(postcard::from_bytes(&bytes), Ok(history.provenance.clone()));
             assert_eq!((history.resolved_at, history.modified_at()), (Timestamp(at), Timestamp(modified_at)));
         }
     }
