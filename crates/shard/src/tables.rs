@@ -3,7 +3,9 @@
 //! A fixed head is followed by the sections that `sections!` lists below. Those after the last one
 //! that a shard needs are omitted (`table_sections`), so a new section goes at the end.
 
-use crate::arbitration::{Arbitration, ExpiredValues, Provenance, StoredProvenance, StoredStrongWrites, StoredParts};
+use crate::arbitration::{
+    Arbitration, ExpiredValues, Provenance, StoredParts, StoredProvenance, StoredStrongWrites,
+};
 use crate::batch::Batches;
 use crate::bookkeeping::AppliedQuota;
 use crate::change_history::{Account, ChangeHistory, StoredChangeHistory};
@@ -101,7 +103,10 @@ impl ShardMachine {
             batches: (batches, !batches.is_unused()),
             changes: (history, history.is_some()),
             staged: (staged, !staged.is_empty()),
-            bookkeeping: ((self.quota, dedup.ids.stored_windows(), arbitration.stored_provenance()), has_quota),
+            bookkeeping: (
+                (self.quota, dedup.ids.stored_windows(), arbitration.stored_provenance()),
+                has_quota,
+            ),
             filters: (with_filters.then(|| (filters, dedup.ids.filter())), has_quota),
             accounts: (
                 history.map(ChangeHistory::accounts).unwrap_or_default(),
@@ -193,7 +198,8 @@ impl Head {
         let (mut filters, of_clients) = read.filters.take()??;
         let version = read.rules.unwrap_or_default();
         let rules = Rules::of_version(version);
-        let strong_writes = if version == 0 { StoredStrongWrites::default() } else { read.strong_writes.take()? };
+        let strong_writes =
+            if version == 0 { StoredStrongWrites::default() } else { read.strong_writes.take()? };
         let (parts_since, parts) = read.parts.take().unwrap_or_default();
         let (summary, expired_values) = read.summary.take().unwrap_or_default();
         arbitration.expired_values = expired_values;

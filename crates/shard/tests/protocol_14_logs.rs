@@ -1,4 +1,4 @@
-//! The logs of clusters at peer protocol 14 keep their replies and states.
+//! The logs of clusters with the rules of release c26d711 keep their replies and states.
 //!
 //! No node writes such logs any more. Release 4c70e215 recorded them from simulated clusters, in
 //! `fixtures/protocol-14`, and they never change. A file has these lines for each shard that was

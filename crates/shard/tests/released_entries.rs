@@ -1,6 +1,6 @@
 //! The entries of released protocols keep their encoding and their effect.
 //!
-//! No node writes the entries of protocol 13 any more, so the simulator does not reach their rules.
+//! No node writes legacy entries any more, so the simulator does not reach the original rules.
 //! A shard follows those until its first quota. Release 8c176bfe computed `logs-held-15`,
 //! 4c70e215 `logs-15`, and c26d711 all other fixtures and hashes of this file. They never change.
 
@@ -63,7 +63,7 @@ fn result(applied: &Applied) -> Vec<u8> {
     encoded.expect("encoding to memory cannot fail")
 }
 
-/// Their clusters were upgraded from protocol 13 to 14 on the way.
+/// Their clusters were upgraded from release e636056 to c26d711 on the way.
 #[test]
 fn recorded_logs_give_the_results_and_states_of_their_release() {
     replay("logs", &["general", "offline", "watches", "cache"]);
@@ -75,7 +75,7 @@ fn logs_of_protocol_15_give_the_results_and_states_of_their_release() {
     replay("logs-15", &["collections", "documents", "mixing", "offline", "rivals", "upgrade"]);
 }
 
-/// Release 8c176bfe wrote them in its stories and scenarios, while their clusters used protocol 15.
+/// Release 8c176bfe wrote them in its stories and scenarios, while their upgrade to it was held.
 #[test]
 fn logs_of_a_held_upgrade_to_protocol_16_give_the_results_and_states_of_their_release() {
     let digests = String::from_utf8(fixture("logs-held-15/digests.txt")).expect("it is text");
@@ -160,7 +160,7 @@ fn effect(protocol: u8, setup: &str, command: &str) -> String {
     format!("{verdict} {:08x}", life.0.freeze().digest() as u32)
 }
 
-/// A row has the setup, the command, and its effects under protocols 13 and 14.
+/// A row has the setup, the command, and its effects without and with a quota.
 #[test]
 fn commands_keep_their_effect_on_watched_keys_and_on_the_history_of_changes() {
     let rows = String::from_utf8(fixture("released-changes.txt")).expect("it is text");

@@ -247,7 +247,7 @@ fn error(outcome: Outcome) -> Option<ErrorKind> {
     }
 }
 
-/// A shard whose replies have reached the limits of protocol 13: for one client, and for all.
+/// A shard whose replies have reached the legacy limits: for one client, and for all.
 fn life_with_a_full_table() -> Life {
     let mut life = Life(new_shard(), 0);
     life.strong(None, EntryAction::Apply(write("SETRANGE large 1048576 x")));

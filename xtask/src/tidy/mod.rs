@@ -17,6 +17,7 @@ mod ignored_tests;
 mod layers;
 mod links;
 mod modules;
+mod old_protocols;
 mod outside;
 mod packed_assignments;
 mod plain_forms;
@@ -71,6 +72,7 @@ const RULES: &[(&str, Rule)] = &[
     ("sizes", sizes::check),
     ("packed assignments", packed_assignments::check),
     ("plain forms", plain_forms::check),
+    ("old protocols", old_protocols::check),
     ("dead files", dead_files::check),
     ("words", words::check),
     ("retired terms", retired_terms::check),

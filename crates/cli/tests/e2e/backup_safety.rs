@@ -129,7 +129,7 @@ fn a_backup_of_protocol_14_restores_every_kind_of_item() {
     assert_restores("backup-c26d711", "export-c26d711.jsonl");
 }
 
-/// It is of the same data, after a restore and the switch to protocol 15.
+/// It is of the same data, after a restore and the upgrade to release 4c70e215.
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_backup_of_format_3_restores_every_kind_of_item() {

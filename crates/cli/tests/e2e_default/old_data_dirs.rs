@@ -33,7 +33,7 @@ use tempfile::TempDir;
 /// superseded tentative write, and two that were unresolved when the nodes were killed.
 const FIRST: Stored = Stored { archive: "cluster-1.tar.gz", subnet: "127.77.0", resp_port: 7001 };
 
-/// Release da7898c (protocol 12), with 16 shards and the transactions of `PREPARED_TRANSACTIONS`.
+/// Release da7898c, with 16 shards and the transactions of `PREPARED_TRANSACTIONS`.
 /// Node 1 coordinated them and led their participants. Node 3 led the deciding shard, and the link
 /// between the two had a delay of one second. The nodes were killed after two commit requests had
 /// crossed that link, and before any reply or the other two requests had.
@@ -50,7 +50,7 @@ const PREPARED_TRANSACTIONS: [(&str, &str, &str); 4] = [
     ("aborted-log-part:23", "aborted-log-decider:41", "old"),
 ];
 
-/// Release e636056 (protocol 13), with two shards, a user, a function and a watched prefix. The
+/// Release e636056, with two shards, a user, a function and a watched prefix. The
 /// writes of `KEPT_TWICE` were made twice: before the snapshots with the name `snapshot`, and after
 /// them with the name `log`. `backup-2` and `export-e636056.jsonl` are of the same cluster.
 const BATCHED: Stored = Stored { archive: "cluster-e636056.tar.gz", subnet: "127.77.2", resp_port: 23001 };
@@ -99,7 +99,7 @@ const AFTER_UNRESOLVED: &[(&str, &str)] = &[
     ("EXISTS deleted fleeting", "0"),
 ];
 
-/// Release c26d711 (protocol 14), with five nodes and two shards. `tests/upgrade/record.py` wrote
+/// Release c26d711, with five nodes and two shards. `tests/upgrade/record.py` wrote
 /// it and describes it. That release made `backup-c26d711` and `export-c26d711.jsonl` from it.
 const FIVE_NODES: Stored = Stored { archive: "cluster-c26d711.tar.gz", subnet: "127.77.5", resp_port: 22001 };
 
@@ -115,12 +115,12 @@ const KEPT_BY_FIVE_NODES: &[(&str, &str)] = &[
     ("AUTH shop swordfish\nGET log:string", "value+edited"),
 ];
 
-/// Release c26d711, with five nodes and many conflicts that protocol 15 would not have. Node 5 was
+/// Release c26d711, with five nodes and many conflicts that the next release would not have. Node 5 was
 /// the isolated one. `tests/upgrade/record_conflicts.py` wrote it and describes it.
 const CONFLICTS: Stored =
     Stored { archive: "conflicts-c26d711.tar.gz", subnet: "127.77.9", resp_port: 22001 };
 
-/// Release 4c70e215 (protocol 15), with five nodes and every weak command. Nodes 1 and 5 were the
+/// Release 4c70e215, with five nodes and every weak command. Nodes 1 and 5 were the
 /// isolated ones. `tests/upgrade/record_weak.py` wrote it and describes it.
 const WEAK: Stored = Stored { archive: WEAK_ARCHIVE, subnet: "127.77.10", resp_port: 22001 };
 

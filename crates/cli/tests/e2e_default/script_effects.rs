@@ -38,7 +38,7 @@ fn a_script_that_leaves_its_shard_keeps_its_place_and_is_applied_once() {
     let selects = "EVAL \"local v = redis.call('GET', 'k') redis.call([[select]], 2) return redis.call('INCRBY', 'k', v)\" 0";
     assert_eq!(pipeline(&mut client, &["INCRBY k 5", selects, "INCR k"]), [5, 5, 6].map(Reply::Int));
 
-    // The error that a leader of protocol 13 uses for a script that has left its shard.
+    // The error that release e636056 uses for a script that has left its shard.
     let text = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
     client.ok("SELECT 0");
     let imitates = "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])";

@@ -21,7 +21,7 @@ pub(super) struct Store {
 }
 
 impl Store {
-    /// Its filters follow RFC 9535, as those of protocol 15 and of the model do.
+    /// Its filters follow RFC 9535, as the legacy ones and those of the model do.
     pub(super) fn new() -> Store {
         let state = ShardState::sparse(Timestamp::from_wall_ms(1_000));
         Store { state, version: Version::Resp2, protocol: 15, events: Vec::new() }

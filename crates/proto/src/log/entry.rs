@@ -141,13 +141,13 @@ pub enum EntryAction {
     /// Scripts that are forwarded to the leader, which runs them. The log records only their
     /// effects (`Atomic`).
     Run(Box<Program>),
-    /// Before protocol 13: prepares this shard's part of a cross-shard transaction. Nothing
+    /// Only in legacy logs: prepares this shard's part of a cross-shard transaction. Nothing
     /// else is applied until the entry with its outcome.
     LegacyPrepare(Box<Prepare>),
-    /// Before protocol 13: commits a cross-shard transaction, and applies its part in this
+    /// Only in legacy logs: commits a cross-shard transaction, and applies its part in this
     /// shard.
     LegacyCommit(Box<Commit>),
-    /// Before protocol 14: rejects the write, because one of its keys is locked by a batch whose
+    /// Only in legacy logs: rejects the write, because one of its keys is locked by a batch whose
     /// outcome is overdue.
     RejectLocked,
     /// A request that is forwarded to the sequencer. The log records only its outcome
@@ -400,7 +400,7 @@ pub enum LogEntry {
         max_bytes: u64,
     },
     /// Sets the memory for the shard's bookkeeping. A shard's first such entry
-    /// ends the rules of protocol 13 for histories, request IDs and watches.
+    /// brings in `Rules::Quotas`.
     Quota {
         /// The leader's clock when it proposed.
         proposed: Timestamp,

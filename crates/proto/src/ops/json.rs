@@ -23,7 +23,7 @@ pub enum JsonWrite {
     Edit { key: Bytes, edit: Box<JsonEdit> },
     /// JSON.MSET, with a path and a value for each key.
     MSet { keys: Vec<Bytes>, values: Vec<(Path, Bytes)> },
-    /// The tentative form of setting the root in protocol 15, with the expiry that its origin saw.
+    /// The legacy form of a tentative write of the root, with the expiry that its origin saw.
     /// Like SET, it replaces a value of any type.
     Put { key: Bytes, value: Bytes, expires_at_ms: Option<u64> },
 }

@@ -399,7 +399,7 @@ pub enum Message {
         /// The request or the reply.
         step: SubscribersStep,
     },
-    /// A step of a cross-shard transaction, before protocol 13.
+    /// A step of a legacy cross-shard transaction.
     TwoPhase {
         /// The shard to whose leader it goes; for the coordinator, the one that decides.
         group: GroupId,

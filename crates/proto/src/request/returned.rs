@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub struct Series(pub u32);
 
 impl Series {
-    /// That of a request which must not be returned, as before protocol 14.
+    /// That of a request which must not be returned.
     pub const NONE: Series = Series(0);
 
     /// The series that begins with this number of its channel. Two series with the same low bits

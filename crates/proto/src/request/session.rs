@@ -17,7 +17,7 @@
 //! [`MAX_TOKEN_BYTES`]. In a healthy cluster, dots are resolved within milliseconds.
 //!
 //! Released clients decode these bytes. So only the label in the HMAC tells whether the session has
-//! made a causal request. Tokens from before protocol 15 count as causal.
+//! made a causal request. A token with the original label counts as causal.
 //!
 //! Invariant: joining two sessions loses no dependency of either.
 

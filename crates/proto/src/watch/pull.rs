@@ -37,7 +37,7 @@ pub enum PullKind {
         /// Whether the leader must confirm its leadership first.
         is_linearizable: bool,
     },
-    /// Keeps the position of a variant of protocol 13.
+    /// Keeps the position of a variant that no peer sends.
     Retired(Retired),
     /// The next changes. The reply may end within a commit time.
     Page {
@@ -101,7 +101,7 @@ pub enum Pulled {
         /// The safe time.
         up_to: Timestamp,
     },
-    /// Keeps the position of a variant of protocol 13.
+    /// Keeps the position of a variant that no peer sends.
     Retired(Retired),
     /// The history lacks changes that the pull asked for.
     TooOld {

@@ -17,7 +17,7 @@ use proto::values::reply::Reply;
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// Writes reach the leader of `a` as under protocol 13. It cannot return them, so they stay in its
+/// Writes reach the leader of `a` without a series. It cannot return them, so they stay in its
 /// queue.
 fn forward_without_series(cluster: &mut Cluster) {
     cluster.tampers = Some(Box::new(|at, message| {

@@ -1,4 +1,4 @@
-//! The rules for cross-shard transactions that a release before protocol 13 began.
+//! The rules for cross-shard transactions that a release without a sequencer began.
 //!
 //! The stories send the messages of such a coordinator, which is at the leader of `c`. So `b`
 //! prepares and `a` decides. The coordinator does not pass on the outcome, as if it had died.

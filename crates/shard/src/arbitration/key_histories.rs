@@ -8,8 +8,8 @@
 
 use super::element_marks::ElementMarks;
 use super::history_queue::{HistoryQueue, Place};
-use super::provenance::Provenance;
 use super::parts::{MarkDetail, PartTimes};
+use super::provenance::Provenance;
 use super::retries::Retries;
 use super::strong_marks::StrongMarks;
 use bytes::Bytes;
@@ -268,14 +268,17 @@ impl KeyHistories {
             history.elements.strong = strong;
         }
         for ((key, history, provenance), strong) in queued.into_iter().zip(strong_marks) {
-            let mut history = Box::new(KeyHistory { provenance: provenance.into_owned(), ..history.into_owned() });
+            let mut history =
+                Box::new(KeyHistory { provenance: provenance.into_owned(), ..history.into_owned() });
             history.elements.strong = strong;
             is_valid &= self.indexed(&key).is_none() && self.queue.push(&key, history).is_ok();
         }
         self.bytes = self.iter().map(|(key, history)| history.bytes(key)).sum();
         for (key, retries) in retries {
             is_valid &= self.get(&key).is_some_and(KeyHistory::has_weak_writes);
-            self.change_in_place(&key, |history| history.provenance.restore_retries(Some(retries.into_owned())));
+            self.change_in_place(&key, |history| {
+                history.provenance.restore_retries(Some(retries.into_owned()))
+            });
         }
         is_valid
     }

@@ -42,11 +42,11 @@ mod history_queue;
 mod kept_value;
 mod key_histories;
 mod key_view;
-mod provenance;
 mod legacy;
 pub mod overlay;
 mod pairs;
 mod parts;
+mod provenance;
 mod resolver;
 mod resolving;
 mod retries;
@@ -77,13 +77,13 @@ pub use commit_times::commit_time_room;
 use conflicts::Conflicts;
 use instruments::Planted;
 use key_histories::{KeyHistories, KeyHistory, StoredQueue};
-pub(crate) use provenance::Provenance;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::log::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
 use proto::peer::versions::Rules;
 use proto::values::database::Database;
 use proto::values::slots::slot_of;
+pub(crate) use provenance::Provenance;
 use serde::{Deserialize, Serialize};
 use slot_dependencies::SlotDependencies;
 use std::ops::Range;
@@ -220,7 +220,12 @@ impl Arbitration {
     }
 
     /// Adds that section after `restore`. Returns `false` if it does not fit.
-    pub(super) fn restore_strong_writes(&mut self, rules: Rules, seed: u64, section: StoredStrongWrites<'_>) -> bool {
+    pub(super) fn restore_strong_writes(
+        &mut self,
+        rules: Rules,
+        seed: u64,
+        section: StoredStrongWrites<'_>,
+    ) -> bool {
         self.rules = Rules::Original;
         self.adopt(rules, seed, section.since);
         if self.has_legacy_order() {

@@ -133,7 +133,8 @@ impl KeyHistory {
     /// found the key absent and left it so count as no modification.
     pub(super) fn advance(&mut self, at: Timestamp, is_modified: bool) {
         let modified_at = if is_modified { Timestamp::ZERO } else { self.modified_at() };
-        self.provenance.coverage = Coverage { ends_unmodified: !is_modified, modified_at, ..self.provenance.coverage };
+        self.provenance.coverage =
+            Coverage { ends_unmodified: !is_modified, modified_at, ..self.provenance.coverage };
         self.resolved_at = self.resolved_at.max(at);
     }
 
@@ -145,7 +146,9 @@ impl KeyHistory {
     /// The record of the tentative writes, to be changed.
     pub(super) fn weak_writes(&mut self) -> &mut WeakWrites {
         let unattributed = self.unattributed();
-        self.provenance.weak.get_or_insert_with(|| Box::new(WeakWrites { unattributed, ..WeakWrites::default() }))
+        self.provenance
+            .weak
+            .get_or_insert_with(|| Box::new(WeakWrites { unattributed, ..WeakWrites::default() }))
     }
 
     /// The time up to which the key had tentative writes whose origins are not on record.

@@ -1,9 +1,9 @@
 //! Items inside log entries: the values that move between shards, and the copies for weak writes.
 //!
-//! Releases up to peer protocol 14 could store an *oversized* element, one above `MAX_VALUE_BYTES`,
+//! Releases up to c26d711 could store an *oversized* element, one above `MAX_VALUE_BYTES`,
 //! but could not decode it. An entry with such an item had no effect, and that must not change. So
-//! records with one are valid in an entry only after the byte `OVERSIZED`, which is written from
-//! protocol 15 on. Snapshots and all other readers accept any length.
+//! records with one are valid in an entry only after the byte `OVERSIZED`. Snapshots and
+//! all other readers accept any length.
 
 use super::item::Item;
 use super::item_chunks::add_record;

@@ -11,7 +11,7 @@
 //! group     | 3  | name | last delivered id | entries read u64 le, u64::MAX if unknown
 //! consumer  | 4  | group | name | last seen ms u64 le | last active ms u64 le, 0 if never
 //! pending   | 5  | group | consumer | id | delivered at ms u64 le | delivery count u64 le
-//! released  | 7  | group | id | turn u64 le | delivery count u64 le             since peer protocol 15
+//! released  | 7  | group | id | turn u64 le | delivery count u64 le
 //! ```
 
 use super::blob::Blob;

@@ -261,8 +261,8 @@ impl Resolver<'_> {
             let Operation { dot, time, .. } = *self.operation;
             let history =
                 if lifetime.is_over_at(time.wall_ms()) { None } else { self.arbitration.keys.get(self.key) };
-            let changed =
-                history.map_or(item.version, |it| it.written_by_others(dot.origin).max(it.provenance.forgotten));
+            let changed = history
+                .map_or(item.version, |it| it.written_by_others(dot.origin).max(it.provenance.forgotten));
             matches!(self.place, Context::Log(_)) && lifetime.is_over_at(changed.min(item.version).wall_ms())
         };
         let removed = item.filter(is_late).map(|item| Loss::LateExpiry(encode_item(self.key, item)));
