@@ -7,7 +7,6 @@
 //! Invariant: the value has every strong write up to `as_of`, and every tentative write of its key
 //! that `includes` covers. The log relies on this when it decides whether a copy may be restored.
 
-use super::Arbitration;
 use super::commit_times::CommitTimes;
 use super::copies::Supply;
 use super::key_histories::KeyHistory;
@@ -17,6 +16,7 @@ use super::provenance::Provenance;
 use super::resolver::{Context, Scene, rule};
 use super::resolving::unseen_attempt;
 use super::retries::FirstAttempt;
+use super::{Arbitration, legacy};
 use crate::origin_filters::{OriginFilters, Trace};
 use crate::{Committed, ShardMachine};
 use bytes::Bytes;
@@ -187,7 +187,8 @@ impl KeptValue {
         writes: &[OverlayWrite<'_>],
         complete: &Dots,
     ) -> Vec<Item> {
-        let mut state = ShardState::sparse(STANDSTILL).with_rules(self.rules.0);
+        let rules = legacy::rules_of_copy(self.rules.0, shard, writes);
+        let mut state = ShardState::sparse(STANDSTILL).with_rules(rules);
         if let Some(item) = self.item.take() {
             state.put_with_past(key, item);
         }
@@ -197,7 +198,7 @@ impl KeptValue {
             commit_times: self.commit_times.clone(),
             ..Arbitration::default()
         };
-        (arbitration.rules, arbitration.mixed_since) = self.rules;
+        (arbitration.rules, arbitration.mixed_since) = (rules, self.rules.1);
         arbitration.keys.put(key, std::mem::take(&mut self.history));
         let no_filters = OriginFilters::default();
         let filters = shard.map_or(&no_filters, |shard| &shard.filters);

@@ -1,9 +1,12 @@
 //! Worlds whose nodes start with the previous release's protocol, and their rolling upgrade.
 
+use crate::coverage::Family;
 use crate::params::Params;
+use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Event, World};
+use instruments::marks::Mark;
 use proto::peer::versions::Versions;
 use std::fmt;
 
@@ -55,6 +58,17 @@ impl World {
     /// The newest protocol of a node that starts now.
     pub(crate) fn supported_protocol(&self) -> u8 {
         if self.now() < self.upgrade_begins() { Versions::OURS.oldest } else { Versions::OURS.newest }
+    }
+
+    /// In a cluster that has begun with the newest protocol, no write may meet earlier rules. Call it
+    /// after the coverage has taken the marks.
+    pub(crate) fn check_rules(&self) -> Result<(), Failure> {
+        let (_, count) = self.coverage.of(Family::Branches)[Mark::LegacyWrite as usize];
+        if self.params.protocol == Protocol::Newest && count > 0 {
+            let explanation = format!("writes met the rules of an earlier protocol {count} times");
+            return Err(Failure::safety("a new cluster follows only today's rules", explanation));
+        }
+        Ok(())
     }
 
     /// Schedules the restarts of the upgrade, if the world has one.

@@ -221,6 +221,7 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
     world.coverage.verdicts(world.checkers.evidence().verdicts);
     world.coverage.merge(&world.workload.coverage);
     world.coverage.take_marks();
+    let failure = failure.or_else(|| world.check_rules().err());
     let fingerprint = world.trace.fingerprint();
     let events = world.trace.events();
     let virtual_ns = world.now().0;

@@ -1,7 +1,9 @@
 //! Where the earlier rules of a shard differ from today's, in the order in which they ended.
 
+use crate::ShardMachine;
 use crate::arbitration::Arbitration;
 use crate::arbitration::contest::Contest;
+use crate::arbitration::overlay::OverlayWrite;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::log::tentative::Operation;
@@ -93,6 +95,20 @@ impl Arbitration {
     #[inline]
     pub(in crate::arbitration) fn has_legacy_stream_marks(&self) -> bool {
         self.rules < Rules::ExactReplies
+    }
+}
+
+/// The rules by which a custodian adds writes to a value that it has kept under the rules `kept`.
+/// They are those of its replica. Without one, legacy writes keep the rules of the value.
+pub(in crate::arbitration) fn rules_of_copy(
+    kept: Rules,
+    shard: Option<&ShardMachine>,
+    writes: &[OverlayWrite<'_>],
+) -> Rules {
+    match shard {
+        Some(shard) => kept.max(shard.rules()),
+        None if writes.iter().any(|write| write.operation.is_legacy()) => kept,
+        None => Rules::CURRENT,
     }
 }
 

@@ -16,4 +16,5 @@ mod rules;
 mod strong;
 mod traces;
 
+pub(super) use differences::rules_of_copy;
 pub(super) use traces::leave_traces;
