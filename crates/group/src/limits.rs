@@ -59,3 +59,6 @@ pub(crate) const NAMED_KEY_CELLS: usize = 1_024;
 
 /// The log beyond a shard's size up to which its snapshot waits for uploads to end.
 pub(crate) const MAX_LOG_BYTES_FOR_UPLOADS: u64 = 256 * 1024 * 1024;
+
+/// A piece of a snapshot that a follower joins from fragments. It has room for the longest string.
+pub(crate) const MAX_JOINED_PIECE_BYTES: usize = 2 * proto::limits::MAX_STRING_BYTES;

@@ -8,13 +8,14 @@
 //! Invariant: a write gets all its values or none.
 
 use crate::limits::{MAX_UPLOADS, UPLOAD_RETENTION_MS};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::limits::MAX_LARGE_VALUE_BYTES;
 use proto::log::entry::{ChannelPosition, EntryAction, LogEntry};
 use proto::log::upload::{UploadId, UploadStep};
 use proto::ops::{Step, Write};
+use proto::peer::chunks::ChunkBuffer;
 use proto::request::error::{ErrorKind, Failure};
 use proto::values::stored_errors::{TOO_MANY_UPLOADS, UPLOAD_LOST};
 use serde::{Deserialize, Serialize};
@@ -34,14 +35,14 @@ struct Upload {
 
 #[derive(Debug, Serialize, Deserialize)]
 enum Content {
-    Partial(BytesMut),
+    Partial(ChunkBuffer),
     Whole(Bytes),
 }
 
 impl Upload {
     fn len(&self) -> usize {
         match &self.content {
-            Content::Partial(bytes) => bytes.len(),
+            Content::Partial(buffer) => buffer.received_bytes(),
             Content::Whole(bytes) => bytes.len(),
         }
     }
@@ -58,17 +59,8 @@ impl Upload {
     fn add(&mut self, offset: usize, chunk: &[u8]) -> Option<()> {
         let total_bytes = self.total_bytes as usize;
         let Content::Partial(content) = &mut self.content else { return None };
-        if offset != content.len()
-            || offset + chunk.len() > total_bytes
-            || total_bytes > MAX_LARGE_VALUE_BYTES
-        {
-            return None;
-        }
-        // The coordinator has the whole value, and the pages are touched only as they fill.
-        content.reserve(total_bytes - offset);
-        content.extend_from_slice(chunk);
-        if content.len() == total_bytes {
-            self.content = Content::Whole(std::mem::take(content).freeze());
+        if let Some(whole) = content.add(offset, chunk, total_bytes, MAX_LARGE_VALUE_BYTES).ok()? {
+            self.content = Content::Whole(whole);
         }
         Some(())
     }
@@ -123,7 +115,7 @@ impl Uploads {
                     _ if self.0.len() >= MAX_UPLOADS => {
                         return Err(Failure::new(ErrorKind::Retry, TOO_MANY_UPLOADS));
                     }
-                    _ => Content::Partial(BytesMut::new()),
+                    _ => Content::Partial(ChunkBuffer::default()),
                 };
                 let mut upload = Upload { total_bytes, expires_at_ms, content };
                 upload.add(offset as usize, bytes).ok_or_else(lost)?;

@@ -1,9 +1,11 @@
 //! Sends a piece of a snapshot that has a large value in fragments, so that it does not hold up its
 //! link. Only the messages differ: the follower joins the piece before it decodes or stores it.
 
-use bytes::{Bytes, BytesMut};
+use crate::limits::MAX_JOINED_PIECE_BYTES;
+use bytes::Bytes;
 use proto::ids::Slot;
 use proto::peer::SnapshotStep;
+use proto::peer::chunks::ChunkBuffer;
 use storage::snapshot::{AssembleError, SlotPiece};
 
 /// A piece of which a part was sent.
@@ -42,7 +44,7 @@ impl Fragments {
 pub(super) struct Joined {
     /// The slot and number of the piece.
     piece: (Slot, u32),
-    bytes: BytesMut,
+    buffer: ChunkBuffer,
 }
 
 impl Joined {
@@ -54,11 +56,13 @@ impl Joined {
         rest_bytes: u32,
         data: &[u8],
     ) -> Result<Option<Bytes>, AssembleError> {
-        if offset as usize != self.bytes.len() || offset > 0 && piece != self.piece {
+        if offset > 0 && piece != self.piece {
             return Err(AssembleError::OutOfOrder);
         }
         self.piece = piece;
-        self.bytes.extend_from_slice(data);
-        Ok((rest_bytes == 0).then(|| std::mem::take(&mut self.bytes).freeze()))
+        let total_bytes = offset as usize + data.len() + rest_bytes as usize;
+        self.buffer
+            .add(offset as usize, data, total_bytes, MAX_JOINED_PIECE_BYTES)
+            .map_err(|_| AssembleError::OutOfOrder)
     }
 }

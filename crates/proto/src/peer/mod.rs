@@ -14,6 +14,7 @@ mod announce;
 pub mod blocking;
 mod bundle;
 pub mod changed_keys;
+pub mod chunks;
 mod consensus;
 pub mod eviction;
 mod executions;

@@ -8,9 +8,10 @@ use super::packing::unpack;
 use super::{RENEWAL_INTERVAL, SILENCE};
 use crate::limits::{MAX_FORWARDED_REPLY_BYTES, MAX_PARCELS};
 use crate::network::Outbox;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use instruments::marks::{Mark, reached};
 use proto::ids::{CoordinatorId, NodeId};
+use proto::peer::chunks::ChunkBuffer;
 use proto::peer::{Awaited, Message, ParcelId, ParcelStep};
 use proto::time::Mono;
 
@@ -34,7 +35,7 @@ struct Parcel {
     id: ParcelId,
     from: CoordinatorId,
     request: Awaited,
-    content: BytesMut,
+    content: ChunkBuffer,
     /// When it was offered, or a chunk of any parcel last came from its node.
     progressed: Mono,
     /// When it was last fetched; `None` while it waits for its turn.
@@ -49,7 +50,7 @@ impl Parcel {
 
     fn fetch(&mut self, now: Mono, outbox: &mut Outbox) {
         self.fetched = Some(now);
-        self.send(ParcelStep::Fetch(self.content.len() as u32), outbox);
+        self.send(ParcelStep::Fetch(self.content.received_bytes() as u32), outbox);
     }
 }
 
@@ -77,7 +78,7 @@ impl Arriving {
         let Some(request) = request else {
             return outbox.answer(from, Message::Parcel(id, ParcelStep::Release));
         };
-        let content = BytesMut::new();
+        let content = ChunkBuffer::default();
         self.0.push(Parcel { id, from, request, content, progressed: now, fetched: None, renewed: now });
         self.fetch_next(from.node(), now, outbox);
     }
@@ -94,24 +95,17 @@ impl Arriving {
         let at = self.position(from, id)?;
         let parcel = &mut self.0[at];
         let Chunk { offset, total_bytes, ref bytes } = *chunk;
-        let fits = offset + bytes.len() <= total_bytes && total_bytes <= 2 * MAX_FORWARDED_REPLY_BYTES;
-        if !fits || parcel.fetched.is_none() || offset != parcel.content.len() {
-            return None;
-        }
-        // The sender has the whole reply, and the pages are touched only as they fill.
-        parcel.content.reserve(total_bytes - offset);
-        parcel.content.extend_from_slice(bytes);
-        let is_whole = parcel.content.len() == total_bytes;
+        parcel.fetched?;
+        let whole = parcel.content.add(offset, bytes, total_bytes, 2 * MAX_FORWARDED_REPLY_BYTES).ok()?;
         for parcel in &mut self.0 {
             if parcel.from.node() == from.node() {
                 parcel.progressed = now;
             }
         }
-        if !is_whole {
-            return None;
-        }
+        let whole = whole?;
         reached(Mark::ParcelDelivered);
-        unpack(&self.release(at, now, outbox).content.freeze())
+        self.release(at, now, outbox);
+        unpack(&whole)
     }
 
     /// Handles the notice that the sender no longer has a parcel.
@@ -151,11 +145,10 @@ impl Arriving {
         self.0.iter().position(|parcel| (parcel.from, parcel.id) == (from, id))
     }
 
-    fn release(&mut self, at: usize, now: Mono, outbox: &mut Outbox) -> Parcel {
+    fn release(&mut self, at: usize, now: Mono, outbox: &mut Outbox) {
         let parcel = self.0.remove(at);
         parcel.send(ParcelStep::Release, outbox);
         self.fetch_next(parcel.from.node(), now, outbox);
-        parcel
     }
 
     fn fetch_next(&mut self, node: NodeId, now: Mono, outbox: &mut Outbox) {
