@@ -1,5 +1,5 @@
 //! Development tasks, run as `cargo xtask`: `tidy` checks the repository's rules, `ci` runs CI or
-//! the soak, `package` builds packages, and `pgo` builds a profile-guided binary.
+//! the soak, and `package` builds packages.
 //!
 //! They are written in Rust so that they have unit tests. This crate is outside the layers: it
 //! imports none of the product's crates, and none of them imports it.
@@ -15,7 +15,7 @@ mod licences;
 #[cfg(test)]
 mod one_build;
 mod package;
-mod pgo;
+
 mod source;
 mod tidy;
 mod tiers;
@@ -36,8 +36,6 @@ cargo xtask COMMAND
     --resume      leave out the steps that have already passed on the same source
     --strict      fail if a tool is missing
   package         build a Debian package and a tar file of the release binary, below target/package
-  pgo             build a faster binary with profile-guided optimisation: target/pgo/quartet
-  package --pgo   package the profile-guided binary
   docs            build the manual as a searchable site, below target/docs; needs mdbook
   fmt             format all Rust code
 ";
@@ -62,11 +60,11 @@ fn run(arguments: &[String]) -> Result<ExitCode> {
     match task {
         Some("tidy") => tidy::run(&root),
         Some("ci") => ci::run(&root, &target, &ci::Options::parse(rest)?),
-        Some("package") => match rest.iter().find(|word| *word != "--pgo") {
+        Some("package") => match rest.first() {
             Some(other) => bail!("`package` has no option `{other}`; see `cargo xtask help`"),
-            None => package::run(&root, &target, !rest.is_empty()).map(|()| ExitCode::SUCCESS),
+            None => package::run(&root, &target).map(|()| ExitCode::SUCCESS),
         },
-        Some("pgo") => pgo::run(&root, &target).map(|_| ExitCode::SUCCESS),
+
         Some("docs") => docs::run(&root, &target).map(|()| ExitCode::SUCCESS),
         Some("fmt") => {
             let status = Command::new("cargo").args(["fmt", "--all"]).current_dir(&root).status()?;

@@ -22,10 +22,9 @@ struct Packed {
 }
 
 /// Builds the binary and packages it.
-pub(crate) fn run(root: &Path, target: &Path, is_guided: bool) -> Result<()> {
+pub(crate) fn run(root: &Path, target: &Path) -> Result<()> {
     // CI passes a binary that it has built. Its packages are only for tests.
     let (built, dir) = match std::env::var_os("QUARTET_BIN") {
-        _ if is_guided => (crate::pgo::run(root, target)?, target.join("package")),
         Some(built) => (PathBuf::from(built), target.join("gate/package")),
         None => {
             let mut build = Command::new("cargo");
