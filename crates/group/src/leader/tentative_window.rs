@@ -1,4 +1,5 @@
-//! Limits the tentative writes that a leader has in flight after the log has rejected one.
+//! Limits the tentative writes that a leader has in flight after the log has rejected one for lack
+//! of a copy.
 //!
 //! The log then also rejects all later writes of that origin, and the leader must propose them
 //! again. So it waits until those are applied, and continues with a few. Each write that is
