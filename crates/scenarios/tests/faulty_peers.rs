@@ -75,7 +75,7 @@ fn an_offer_that_omits_a_slot_is_rejected() {
 
 #[test]
 fn a_state_with_a_slot_of_another_shard_is_not_restored() {
-    let mut machine = shard::StateMachine::before_log(Slot(0), 1);
+    let mut machine = shard::StateMachine::shard(Slot(0), 1);
     let tables = machine.freeze().tables;
     assert!(machine.restore([(Slot(0), Default::default())].into(), &tables));
     assert!(!machine.restore([(Slot(1), Default::default())].into(), &tables));

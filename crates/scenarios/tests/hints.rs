@@ -377,7 +377,7 @@ fn write(line: &str) -> Write {
 
 impl Shard {
     fn new() -> Shard {
-        Shard { machine: StateMachine::before_log(Slot(0), SLOT_COUNT), written: 0, hinted: 0 }
+        Shard { machine: StateMachine::shard(Slot(0), SLOT_COUNT), written: 0, hinted: 0 }
     }
 
     fn enter(&mut self, entry: &LogEntry) -> Applied {

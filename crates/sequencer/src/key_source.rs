@@ -351,7 +351,7 @@ mod tests {
     }
 
     fn shard_with(keys: usize) -> Box<ShardMachine> {
-        let mut machine = StateMachine::before_log(Slot(0), 16_384);
+        let mut machine = StateMachine::shard(Slot(0), 16_384);
         let mut state = ShardState::new(Slot(0), 16_384);
         let item = large_list();
         for number in 0..keys {

@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_hold_survives_a_snapshot_and_an_old_entry_but_not_a_restore() {
-        let new = || StateMachine::before_log(slot_of(b"k"), 1);
+        let new = || StateMachine::shard(slot_of(b"k"), 1);
         let proposed = Timestamp::from_wall_ms(1_000);
         let has_key = |machine: &StateMachine| machine.as_shard().unwrap().state.get(b"k").is_some();
         let enter = |machine: &mut StateMachine, stage| {

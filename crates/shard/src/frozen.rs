@@ -1,6 +1,7 @@
 //! Freezes a group's state for a snapshot, and restores it from one.
 //!
-//! `tables` encodes what is not in slots, `storage::snapshot` handles the files, and `group::snapshot_transfer` sends them.
+//! `tables` encodes what is not in slots, `storage::snapshot` handles the files, and
+//! `group::snapshot_transfer` sends them.
 //!
 //! `frozen` replaces a shard's state by its own snapshot, so that tests reach the stored forms. The
 //! slots pass through the pieces of which files and transfers consist, and indexes are rebuilt as
@@ -267,7 +268,7 @@ mod tests {
 
     #[test]
     fn a_reload_installs_an_equal_copy() {
-        let mut machine = StateMachine::before_log(slot_of(b"k"), 1);
+        let mut machine = StateMachine::shard(slot_of(b"k"), 1);
         let StateMachine::Shard(shard) = &mut machine else { unreachable!() };
         shard.state.advance(Timestamp(5));
         shard.state.put(b"k", Item::string(b"value", Timestamp(5)));

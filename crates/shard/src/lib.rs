@@ -225,11 +225,11 @@ pub struct MetadataMachine {
 }
 
 impl StateMachine {
-    /// An empty shard of the slots `first` to `first + count - 1`, with today's rules and this
-    /// quota. A replica starts with [`StateMachine::before_log`] instead.
-    pub fn shard(first: Slot, count: u16, quota: Quota) -> StateMachine {
+    /// An empty shard of the slots `first` to `first + count - 1`, with today's rules and a
+    /// fixed quota. A replica starts with [`StateMachine::before_log`] instead.
+    pub fn shard(first: Slot, count: u16) -> StateMachine {
         let mut shard = ShardMachine::empty(first, count, Rules::Original);
-        shard.set_quota(quota, 0, Timestamp::ZERO);
+        shard.set_quota(Quota::of_budget(limits::STANDALONE_BUDGET_BYTES), 0, Timestamp::ZERO);
         shard.adopt(Rules::CURRENT);
         StateMachine::Shard(Box::new(shard))
     }
@@ -239,6 +239,7 @@ impl StateMachine {
         if let StateMachine::Shard(shard) = &mut self {
             shard.origins = Origins::bootstrap(&initial_members);
             shard.initial_members = initial_members;
+            shard.follow_origins();
         }
         self
     }

@@ -82,3 +82,6 @@ pub(crate) const MAX_UPLOADS: usize = 1_024;
 /// How long a shard keeps an upload after its last chunk, in milliseconds of commit time. This is
 /// part of the log's semantics.
 pub const UPLOAD_RETENTION_MS: u64 = 30_000;
+
+/// The bookkeeping of a shard that no log gives a quota, such as an empty one for a trial.
+pub(crate) const STANDALONE_BUDGET_BYTES: u64 = 4 * 1024 * 1024;

@@ -73,7 +73,8 @@ fn weak(node: u64, number: u64, client: Option<ClientRequestId>, line: &str) -> 
             Timestamp(number),
             write(line).into_tentative(0).expect("the command supports weak levels").remove(0),
         )
-    };
+    }
+    .into_legacy(proto::peer::versions::Rules::Original);
     LogEntry::Tentative { proposed: ZERO, operation: Box::new(operation) }
 }
 

@@ -87,7 +87,8 @@ impl Life {
                 Timestamp(time),
                 write(text).into_tentative(0).expect("the command supports weak levels").remove(0),
             )
-        };
+        }
+        .into_legacy(proto::peer::versions::Rules::Original);
         match self.enter(&LogEntry::Tentative { proposed: Timestamp::ZERO, operation: Box::new(operation) }) {
             Applied::Tentative { verdict, .. } => verdict,
             other => panic!("{other:?}"),

@@ -83,8 +83,7 @@ pub struct LeaderState {
     /// shard.
     behind_since: Option<Mono>,
     poison_noted: bool,
-    /// Whether a tentative write with a lifetime was queued in this leadership.
-    has_seen_lifetime: bool,
+
     /// The time of the quota that this leadership has last proposed to replace.
     replaced_quota: Option<Timestamp>,
     /// The protocol version whose rules it has proposed.
@@ -121,7 +120,7 @@ impl LeaderState {
         self.behind_since = None;
         self.expiring = Expiring::Not;
         self.poison_noted = false;
-        self.has_seen_lifetime = false;
+
         self.replaced_quota = None;
         self.proposed_rules = 0;
         self.rebuilds.clear();
@@ -192,7 +191,7 @@ impl LeaderState {
         }
         self.submitted.add(operation.dot);
         self.window.queued();
-        self.has_seen_lifetime |= !operation.has_legacy_lifetime();
+
         self.push(Proposal::Tentative(operation));
     }
 
@@ -290,9 +289,10 @@ impl LeaderState {
         self.push(Proposal::HintOrigins(nodes));
     }
 
-    /// Whether a queued tentative write needs a quota.
-    pub(crate) fn has_seen_lifetime(&self) -> bool {
-        self.has_seen_lifetime
+    /// Whether a write of a client is queued.
+    pub(crate) fn has_client_write(&self) -> bool {
+        let is_write = |queued| matches!(queued, &Proposal::Write { .. } | &Proposal::Tentative(_));
+        self.queued_sub_batch.is_some() || self.proposals.iter().any(is_write)
     }
 
     /// Moves the queued evictions ahead of all proposals that can wait.

@@ -8,6 +8,7 @@ use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::peer::quota::first_quota;
 use proto::request::key_events::KeyEvents;
+use shard::ShardMachine;
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -47,10 +48,12 @@ impl Group {
         if self.outcome_due().is_some() {
             self.queue_outcome(ctx.facts.now.mono, self.has_waiters());
         }
-        // An origin may learn of the new protocol before this node does.
-        if self.machine.as_shard().is_some_and(|shard| shard.quota().is_none())
-            && (!ctx.facts.routing.awaits_protocol() || self.leader_state.has_seen_lifetime())
-        {
+        // Another node may learn of the protocol first. Its writes must not precede the rules.
+        let is_new = self.machine.as_shard().is_some_and(ShardMachine::has_legacy_bookkeeping);
+        if is_new && ctx.facts.routing.awaits_protocol() && self.leader_state.has_client_write() {
+            return;
+        }
+        if is_new && !ctx.facts.routing.awaits_protocol() {
             let quota = first_quota(
                 budget_bytes(&ctx.facts.config, ctx.memory.limit_bytes()),
                 ctx.facts.routing.map().shards.len(),

@@ -26,7 +26,7 @@ use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::log::entry::ClientRequestId;
 use proto::log::tentative::{Dot, Dots, Operation, Stamp};
 use proto::ops::{WeakSemantics, Write};
-use proto::peer::versions::Rules;
+
 use proto::request::session::Session;
 use std::collections::BTreeMap;
 use storage::state::{Item, ItemRef, ShardState};
@@ -83,8 +83,8 @@ impl KeyView {
         writes: &[OverlayWrite<'_>],
         supply: Supplier<'_>,
     ) -> KeyView {
-        let mut state = shard.state.excerpt(&[key]);
-        state.set_rules(state.rules().max(Rules::Quotas));
+        let state = shard.state.excerpt(&[key]);
+
         let mut view = KeyView {
             key: key.clone(),
             shared_bytes: state.allocated_bytes(),
@@ -217,6 +217,7 @@ impl KeyView {
     ) -> Verdict {
         self.newest = self.newest.max(Some(operation.stamp()));
         self.only_effects &= operation.writes().all(Write::is_effect);
+        self.history.pass_legacy_rules(&mut self.state, operation, shard);
         let place = Context::Overlay { at: self.state.last(), base: shard.time, fate };
         let copy = &mut || match supply(operation) {
             Supply::Missing => {

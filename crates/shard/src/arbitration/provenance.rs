@@ -1,5 +1,6 @@
-//! The *provenance* in a key's history: which writes the history covers, and which origins have
-//! written or removed something. Compaction, the restoring of expired values and `WATCH` need it.
+//! The *provenance* in a key's history: whether earlier writes may be in the filters, and which
+//! origins have written or removed something.
+//! Compaction, the restoring of expired values and `WATCH` need it.
 //!
 //! Snapshots store it apart from the rest, whose encoding is that of the earlier releases.
 

@@ -231,7 +231,7 @@ impl Tentative {
         let kept = KeptValues::default();
         for part in parts {
             let Some(key) = part.key().cloned() else { return Err(Outcome::Failed(needs_strong_level())) };
-            let nothing = StateMachine::before_log(slot_of(&key), 1);
+            let nothing = StateMachine::shard(slot_of(&key), 1);
             let machine = nothing.as_shard().expect("it was created as a shard");
             let source = Source {
                 machine,

@@ -1,13 +1,14 @@
 //! Where the earlier rules of a shard differ from today's, in the order in which they ended.
 
-use crate::ShardMachine;
 use crate::arbitration::Arbitration;
 use crate::arbitration::contest::Contest;
 use crate::arbitration::overlay::OverlayWrite;
+use crate::{Committed, ShardMachine};
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::log::tentative::Operation;
 use proto::peer::versions::Rules;
+use storage::state::ShardState;
 
 impl Arbitration {
     /// Follows these rules from this time on. `seed` is that of the shard's filters.
@@ -27,6 +28,22 @@ impl Arbitration {
     pub(in crate::arbitration) fn is_legacy_for(&self, operation: &Operation) -> bool {
         self.has_legacy_histories() && !operation.has_legacy_lifetime()
             || self.has_legacy_marks() && !operation.is_legacy()
+    }
+
+    /// Gives a copy of a key today's rules, if its shard cannot resolve this write yet. The log will
+    /// have brought them in by the time it does.
+    #[inline]
+    pub(in crate::arbitration) fn pass_legacy_rules(
+        &mut self,
+        state: &mut ShardState,
+        operation: &Operation,
+        source: Committed<'_>,
+    ) {
+        if self.is_legacy_for(operation) {
+            let rules = if operation.is_legacy() { operation.rules } else { Rules::CURRENT };
+            self.adopt(rules, source.shard.filters.seed(), source.time);
+            state.set_rules(rules);
+        }
     }
 
     /// Records a coverage mark if earlier rules will resolve this write, in the log or on a copy.
@@ -99,16 +116,18 @@ impl Arbitration {
 }
 
 /// The rules by which a custodian adds writes to a value that it has kept under the rules `kept`.
-/// They are those of its replica. Without one, legacy writes keep the rules of the value.
+/// They are those of its replica, or today's if no replica could resolve the writes yet.
 pub(in crate::arbitration) fn rules_of_copy(
     kept: Rules,
     shard: Option<&ShardMachine>,
     writes: &[OverlayWrite<'_>],
 ) -> Rules {
-    match shard {
-        Some(shard) => kept.max(shard.rules()),
-        None if writes.iter().any(|write| write.operation.is_legacy()) => kept,
-        None => Rules::CURRENT,
+    let of_replica = kept.max(shard.map_or(kept, ShardMachine::rules));
+    let is_known = shard.is_some() && of_replica >= Operation::RULES;
+    if is_known || writes.iter().any(|write| write.operation.is_legacy()) {
+        of_replica
+    } else {
+        Rules::CURRENT
     }
 }
 
