@@ -45,7 +45,7 @@ pub struct AppliedEntry {
     pub decision: Option<Decision>,
     /// The keys that it may have written or evicted.
     pub keys: Vec<KeyAfterEntry>,
-    /// Whether its shard has a reply for the request ID of its tentative write.
+    /// Whether its shard has the reply for the request ID of its tentative write, or its time.
     pub has_reply: bool,
     /// Whether a filter can match the request ID of its tentative write by mistake.
     pub has_short_ids: bool,
@@ -162,8 +162,7 @@ impl AppliedEntry {
     /// Whether a state machine has a reply for the request ID of this entry's tentative write.
     fn finds_reply(shard: &ShardMachine, entry: Option<&LogEntry>) -> bool {
         let Some(LogEntry::Tentative { operation, .. }) = entry else { return false };
-        let outcome = operation.client.as_ref().and_then(|id| shard.dedup().ids().repeated(id));
-        matches!(outcome, Some(Outcome::Done { .. }))
+        operation.client.as_ref().is_some_and(|id| shard::arbitration::attempt_time(shard, id).is_some())
     }
 
     /// The record of a snapshot that has replaced all entries up to this one.

@@ -145,9 +145,13 @@ impl ShardMachine {
             .unwrap_or_default()
     }
 
-    /// Moves the request IDs that have left the dedup table into the origins' filters.
+    /// Moves the request IDs that have left the dedup table into the origins' filters, and the times
+    /// of dropped replies into the summary.
     #[inline]
     pub(super) fn keep_departed_ids(&mut self) {
+        while let Some((id, at)) = self.dedup.ids.take_unreplied() {
+            self.filters.note_attempt(&id, at, self.state.last());
+        }
         while let Some((id, at)) = self.dedup.ids.take_departed() {
             if !self.arbitration.planted.is(Planted::IdForgotten) {
                 self.filters.forget_id(&id, at, self.state.last());

@@ -8,6 +8,7 @@ use super::Arbitration;
 use super::key_histories::{KeyHistory, Name, Winner};
 use super::legacy;
 use super::parts::PartTimes;
+use super::retries::Retries;
 use crate::filter::{Author, Subject};
 use crate::origin_filters::{Fact, LegacyTrace, OriginFilters, hash_of_element};
 use instruments::impossible;
@@ -40,6 +41,9 @@ impl Arbitration {
         } else {
             note_key(history, filters.subject(&key, None), is_unversioned, filters);
             note_elements(history, &key, filters);
+            for (origin, first) in history.provenance.retries().into_iter().flat_map(Retries::resolved) {
+                filters.note_retried(&key, origin, first);
+            }
         }
         self.compacted = self.compacted.max(history.resolved_at);
         state.change_past(&key, |past| past.with_compacted(true));

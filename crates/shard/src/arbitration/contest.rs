@@ -84,12 +84,13 @@ impl Known {
         let is_rival = |winner: &Winner| winner.dot.origin != origin || arbitration.has_legacy_lifetimes();
         // A range of ranks has no time that it has heard of.
         let follows_only_seen = operation.has_legacy_order() || operation.heard.time < operation.seen;
-        let retried = match history.provenance.retries() {
-            Some(retries) if !arbitration.has_legacy_retries() && !follows_only_seen => {
-                retries.latest_before(operation)
+        let mut retried = None;
+        if !arbitration.has_legacy_retries() && !follows_only_seen {
+            retried = history.provenance.retries().and_then(|retries| retries.latest_before(operation));
+            if is_partial {
+                retried = retried.max(filters.retried_time(key, origin).filter(|at| *at <= operation.time));
             }
-            _ => None,
-        };
+        }
         Known {
             retried: retried.unwrap_or_default(),
             have_claims_ended,

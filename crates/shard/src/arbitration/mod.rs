@@ -64,7 +64,7 @@ pub(crate) use expired_values::ExpiredValues;
 pub use kept_value::KeptValue;
 pub use key_view::KeyView;
 pub(crate) use parts::StoredParts;
-pub use resolving::{REPLY_IS_VALUE, attached_copy, forecast, is_duplicate};
+pub use resolving::{REPLY_IS_VALUE, attached_copy, attempt_time, forecast, is_duplicate};
 pub(crate) use resolving::{is_first_attempt, resolve};
 pub use strong::keys_of;
 pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields};

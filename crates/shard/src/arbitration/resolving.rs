@@ -16,6 +16,7 @@ use datatypes::reply_limits::ReplyLimits;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
+use proto::log::entry::ClientRequestId;
 use proto::log::lifetime::{Lifetime, Supplied};
 use proto::log::tentative::{Dot, Operation, SupersedeReason};
 use proto::ops::single_key;
@@ -88,15 +89,20 @@ pub(super) fn attempt_at(committed: Committed<'_>, operation: &Operation) -> Att
     }
 }
 
+/// When the log has applied the request with this ID, if the shard still knows that.
+pub fn attempt_time(shard: &ShardMachine, id: &ClientRequestId) -> Option<Timestamp> {
+    match shard.dedup.ids.state_of(id) {
+        IdState::Replied(Outcome::Done { certificate, .. }) => Some(certificate.as_of),
+        IdState::Replied(Outcome::Failed(_)) | IdState::Reused => None,
+        _ => shard.filters.attempt_time(id),
+    }
+}
+
 /// The attempt that the log has applied instead of this retry, unless the retry's origin had seen
-/// it. The stored reply has its time, so it is `None` once that reply is dropped.
+/// it.
 pub(super) fn unseen_attempt(shard: &ShardMachine, retry: &Operation) -> Option<FirstAttempt> {
-    let IdState::Replied(Outcome::Done { certificate, .. }) =
-        shard.dedup.ids.state_of(retry.client.as_ref()?)
-    else {
-        return None;
-    };
-    (retry.seen < certificate.as_of).then_some(FirstAttempt::Resolved(certificate.as_of))
+    let at = attempt_time(shard, retry.client.as_ref()?)?;
+    (retry.seen < at).then_some(FirstAttempt::Resolved(at))
 }
 
 /// Whether resolving this write would consume its request ID.

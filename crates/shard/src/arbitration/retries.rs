@@ -8,13 +8,14 @@
 //! The first attempt can be strong. A write that was made after its commit
 //! follows all commits up to it, as if its node had heard the reply.
 //!
-//! The table belongs to the key's history, and counts toward the shard's quota with it.
+//! The table belongs to the key's history, and counts toward the shard's quota with it. When
+//! that is compacted, `origin_filters::attempts` keeps the links for the retries' own origins.
 
 use super::key_histories::KeyHistory;
 use super::{Arbitration, pairs};
 use imbl::OrdMap;
 use proto::hlc::Timestamp;
-use proto::log::tentative::{Dot, Dots, Operation};
+use proto::log::tentative::{Dot, Dots, Operation, Origin};
 use serde::{Deserialize, Serialize};
 use storage::state::ShardState;
 
@@ -69,6 +70,15 @@ impl Retries {
         None
     }
 
+    /// Each origin that has retried an attempt in the log, with that attempt's commit time.
+    pub(super) fn resolved(&self) -> impl Iterator<Item = (Origin, Timestamp)> {
+        let resolved = self.0.iter().filter_map(|(first, retries)| match *first {
+            FirstAttempt::Resolved(at) => Some((at, retries)),
+            FirstAttempt::InOverlay(_) => None,
+        });
+        resolved.flat_map(|(at, retries)| retries.iter().map(move |retry| (retry.origin, at)))
+    }
+
     /// The memory that is allocated for it. Replicas must agree on this.
     pub(super) fn bytes(&self) -> usize {
         FIRST_NODE_BYTES + ATTEMPT_BYTES * self.0.len()
@@ -107,7 +117,6 @@ impl Arbitration {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::log::tentative::Origin;
 
     #[test]
     fn attempts_below_the_gc_floor_are_dropped() {

@@ -12,6 +12,7 @@
 //! Invariant: the summary and a listed origin's filters have everything that was forgotten and is
 //! later than its promise.
 
+mod attempts;
 mod legacy;
 mod summary;
 

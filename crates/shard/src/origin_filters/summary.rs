@@ -122,7 +122,18 @@ impl OriginFilters {
 
     /// The subject of a key, or of its element with this `hash_of_element`.
     pub(crate) fn subject(&self, key: &[u8], element: Option<u64>) -> Subject {
-        let name = Name { bytes: key, number: element.unwrap_or(0), kind: u8::from(element.is_some()) };
+        self.subject_named(Name {
+            bytes: key,
+            number: element.unwrap_or(0),
+            kind: u8::from(element.is_some()),
+        })
+    }
+
+    pub(super) fn facts_of(&self, subject: Subject) -> impl Iterator<Item = Dated> {
+        self.summary.iter().flat_map(move |summary| summary.dates.of(subject))
+    }
+
+    pub(super) fn subject_named(&self, name: Name<'_>) -> Subject {
         let [_, _, subject @ ..] = name.hash(self.seed).to_le_bytes();
         subject
     }

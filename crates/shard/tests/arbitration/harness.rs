@@ -141,6 +141,10 @@ impl Shard {
     }
 
     pub(super) fn strong_write(&mut self, write: Write) -> (Reply, Dots) {
+        self.strong_with_id(write, None)
+    }
+
+    pub(super) fn strong_with_id(&mut self, write: Write, client: Option<ClientRequestId>) -> (Reply, Dots) {
         let coordinator = NodeId(9);
         let incarnation = Incarnation(1);
         let previous = self.written;
@@ -154,7 +158,7 @@ impl Shard {
         };
         let action = EntryAction::Apply(write);
         let proposed = ms(self.now().wall_ms() + 1);
-        match self.enter(&LogEntry::Write { proposed, position, client: None, action }) {
+        match self.enter(&LogEntry::Write { proposed, position, client, action }) {
             Applied::Write { outcome: Outcome::Done { reply, .. }, dots, .. } => (reply, dots),
             other => panic!("{other:?}"),
         }

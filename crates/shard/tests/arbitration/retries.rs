@@ -1,9 +1,11 @@
 //! The records of retries, as replicated state.
 
-use super::harness::{Rules, Shard, dot, dots, hearing, operation, request_id};
+use super::harness::{Rules, Shard, dot, dots, hearing, operation, request_id, superseded_by_strong, write};
+use proto::log::entry::LogEntry;
 use proto::log::tentative::{Heard, Operation};
-use shard::arbitration::KeptValue;
+use proto::peer::quota::Quota;
 use shard::arbitration::overlay::{Fate, OverlayWrite};
+use shard::arbitration::{KeptValue, Verdict};
 
 test_under_current_rules_and! {
     protocol 15:
@@ -71,4 +73,42 @@ fn a_kept_value_resolves_the_follower_like_the_log(rules: Rules) {
     }
     assert_eq!(shard.get("k").unwrap(), "follower");
     assert_eq!(kept.item().unwrap().value, shard.shard().state().get(b"k").unwrap().to_item().value);
+}
+
+/// A shard that has applied a strong `SET k first` with a request ID, and the retry of that write
+/// which node 2 has accepted without having heard of it.
+fn strong_attempt() -> (Shard, Operation) {
+    let mut shard = Shard::new(Rules::Current);
+    let retry = attempt(2, 100, "SET k first");
+    shard.strong_with_id(write("SET k first"), shard.accept(&retry, &[]).client);
+    (shard, retry)
+}
+
+fn next_write_of_node_2() -> Operation {
+    Operation { predecessor: 1, ..operation(2, 2, 200, "SET k second") }
+}
+
+#[test]
+fn a_write_follows_the_first_attempt_after_its_reply_was_dropped() {
+    let (mut shard, retry) = strong_attempt();
+    shard.at(3_600_000);
+    assert!(shard.shard().dedup().ids().is_empty());
+    let mut shard = shard.restored();
+    shard.commit(&retry);
+    assert!(superseded_by_strong(shard.commit(&operation(3, 1, 150, "SET k concurrent"))));
+    assert_eq!(shard.commit(&next_write_of_node_2()), Verdict::Applied);
+    assert_eq!(shard.get("k").unwrap(), "second");
+}
+
+#[test]
+fn a_write_follows_the_first_attempt_after_the_history_was_compacted() {
+    let (mut shard, retry) = strong_attempt();
+    shard.commit(&retry);
+    let quota = Quota { history_bytes: 0, ..Quota::of_budget(1 << 24) };
+    shard.enter(&LogEntry::Quota { proposed: shard.now(), quota, seed: 7 });
+    assert!(shard.shard().arbitration().is_empty());
+    let mut shard = shard.restored();
+    assert!(matches!(shard.commit(&operation(3, 1, 150, "SET k concurrent")), Verdict::Superseded(_)));
+    assert_eq!(shard.commit(&next_write_of_node_2()), Verdict::Applied);
+    assert_eq!(shard.get("k").unwrap(), "second");
 }

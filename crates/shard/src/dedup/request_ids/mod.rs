@@ -81,6 +81,9 @@ pub struct RequestIds {
     /// The IDs that have left the table during this entry, with a time by which each was used.
     #[serde(skip)]
     departed: Vec<(ClientRequestId, Timestamp)>,
+    /// The IDs whose replies were dropped during this entry, with the times of their commits.
+    #[serde(skip)]
+    unreplied: Vec<(ClientRequestId, Timestamp)>,
     /// Derived: the commit timestamp, client and number of each reply.
     #[serde(skip)]
     by_reply_age: BTreeSet<(Timestamp, Bytes, u64)>,
@@ -271,6 +274,20 @@ impl RequestIds {
         self.departed.pop()
     }
 
+    fn forget_reply(&mut self, name: &Bytes, number: u64, outcome: &Outcome) {
+        let at = time_of(outcome);
+        self.by_reply_age.remove(&(at, name.clone(), number));
+        if !self.is_legacy() {
+            self.unreplied.push((ClientRequestId::new(name, number), at));
+        }
+    }
+
+    /// Takes an ID whose reply was dropped, with the time of its commit.
+    #[inline]
+    pub(crate) fn take_unreplied(&mut self) -> Option<(ClientRequestId, Timestamp)> {
+        self.unreplied.pop()
+    }
+
     /// Changes a client, which last wrote at `at`, and trims its window.
     fn with_client(
         &mut self,
@@ -346,7 +363,7 @@ impl RequestIds {
         let bytes = weight(&outcome);
         client.reply_bytes = client.reply_bytes.saturating_sub(bytes);
         self.reply_bytes = self.reply_bytes.saturating_sub(bytes);
-        self.by_reply_age.remove(&(time_of(&outcome), name.clone(), number));
+        self.forget_reply(name, number, &outcome);
         client.dropped.insert(client.dropped.partition_point(|lower| *lower < number), number);
         if client.replies.len() <= client.replies.capacity() / 4 {
             client.replies.shrink_to_fit();
@@ -360,7 +377,7 @@ impl RequestIds {
         self.numbers -= client.len() as u64;
         self.fingerprint_bytes -= client.fingerprints.bytes();
         for (number, outcome) in &client.replies {
-            self.by_reply_age.remove(&(time_of(outcome), name.clone(), *number));
+            self.forget_reply(&name, *number, outcome);
         }
         for number in client.numbers() {
             self.depart(&name, number, client.last);
