@@ -14,6 +14,7 @@ pub mod bootstrap;
 pub mod capacity;
 pub mod change;
 pub mod geography;
+mod legacy;
 pub mod limits;
 pub mod map;
 mod membership;

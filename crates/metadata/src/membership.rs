@@ -8,7 +8,7 @@ use crate::placement::{Placement, PlannedReplica, ReplicaSet};
 use crate::state::{Member, Membership, MetadataState};
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber};
 use proto::limits::{MAX_NODES, MAX_REPLICAS, MAX_ZONE_BYTES};
-use proto::peer::versions::Versions;
+
 use std::collections::BTreeSet;
 
 use ChangeOutcome::{Applied, Rejected, Unchanged};
@@ -81,7 +81,7 @@ impl MetadataState {
             PlannedReplica::Kept(replica) => from.has(*replica),
             PlannedReplica::New(node) => from.on(*node).is_none(),
         };
-        let may_keep_two = from.voters.len() >= 2 && self.protocol() >= Versions::KEEPS_TWO_VOTERS;
+        let may_keep_two = from.voters.len() >= 2 && !self.has_legacy_pairs();
         let is_even_pair = voters.len() == 2 && self.map.replication_factor != 2 && !may_keep_two;
         if !(1..=MAX_REPLICAS).contains(&voters.len())
             || is_even_pair
@@ -121,8 +121,7 @@ impl MetadataState {
             None => Rejected(Rejection::UnknownGroup(group)),
             Some(placement) if placement.next.as_ref() == Some(next) => {
                 placement.next = None;
-                // Earlier versions skip this step, and all replicas must behave the same.
-                if self.protocol() >= Versions::OUTLIVES_REMOVAL {
+                if !self.has_legacy_moves() {
                     self.forget_removed();
                 }
                 Applied
@@ -139,8 +138,8 @@ impl MetadataState {
         replicas: &ReplicaSet,
     ) -> ChangeOutcome {
         // A leader may have started a change before it was cancelled. So a group may have a replica
-        // on a node that has since been removed. Earlier versions reject such a report.
-        let may_have_left = self.protocol() >= Versions::OUTLIVES_REMOVAL;
+        // on a node that has since been removed.
+        let may_have_left = !self.has_legacy_moves();
         let is_known = |replica: ReplicaId| {
             let node = replica.node();
             let is_there = self.members.contains_key(&node) || may_have_left && self.is_former(node);
@@ -171,7 +170,7 @@ impl MetadataState {
     /// Records a group's nodes in the shard map, if the group is a shard.
     pub(crate) fn place_shard(&mut self, group: GroupId, nodes: &[NodeId]) {
         let at = group.shard().and_then(|shard| usize::try_from(shard.0).ok());
-        let limit = if self.protocol() >= Versions::REGIONS { MAX_NODES } else { MAX_REPLICAS };
+        let limit = if self.has_legacy_replica_limit() { MAX_REPLICAS } else { MAX_NODES };
         if let Some(place) = at.and_then(|at| self.map.shards.get_mut(at)) {
             place.set_replicas(nodes);
             place.replicas.truncate(limit);

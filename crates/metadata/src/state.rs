@@ -278,7 +278,7 @@ impl MetadataState {
     }
 
     fn set(&mut self, name: &str, value: &str) -> ChangeOutcome {
-        if name == crate::settings::REPLICAS && self.protocol() >= Versions::SETTINGS {
+        if name == crate::settings::REPLICAS && !self.has_legacy_replicas_setting() {
             return self.set_replicas(value);
         }
         // A delayed proposal must not lower the version. Up to 13, released replicas would apply
@@ -306,8 +306,7 @@ impl MetadataState {
             return ChangeOutcome::Rejected(Rejection::SettingTooLarge);
         }
         let former = self.settings.insert(name.to_owned(), value.to_owned());
-        // Earlier versions may have left removed nodes in the member list.
-        if self.protocol() >= Versions::FORGETS_REMOVED {
+        if !self.has_legacy_member_list() {
             self.forget_removed();
         }
         if former.as_deref() == Some(value) { ChangeOutcome::Unchanged } else { ChangeOutcome::Applied }

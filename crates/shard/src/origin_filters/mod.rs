@@ -120,7 +120,7 @@ pub struct OriginFilters {
     /// One for each member that may store hints. Snapshots store them separately.
     #[serde(skip)]
     hint_origins: Rows,
-    /// Present from protocol 17 on. Snapshots store it separately.
+    /// Absent under legacy rules. Snapshots store it separately.
     #[serde(skip)]
     summary: Option<Summary>,
     /// Derived: the sum over all filters and the summary.

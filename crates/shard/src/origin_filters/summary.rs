@@ -1,4 +1,4 @@
-//! What remains of compacted histories from protocol 17 on.
+//! What remains of compacted histories.
 //!
 //! A history becomes a few *facts*, such as "a strong write has set this key's expiry", each with
 //! its exact time and its author. All origins share that table. A write is therefore compared only
@@ -47,11 +47,11 @@ const KEY: u8 = VALUE | EXPIRY;
 /// A filter does not tell these apart.
 const WRITES: u8 = WRITE | Fact::Overwrite as u8 | Fact::Removal as u8;
 
-/// The part of the filters that protocol 17 has added.
+/// The facts that still have their times, and what decides which of them keep those.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Summary {
     dates: Dates,
-    /// The histories up to this time may have left the traces of protocol 16.
+    /// The histories up to this time may have left legacy traces.
     since: Timestamp,
     /// No later fact has lost its time.
     undated: Timestamp,
@@ -79,7 +79,7 @@ impl Summary {
     }
 }
 
-/// The name of some facts in a filter. Its kind differs from those of protocol 16.
+/// The name of some facts in a filter. Its kind differs from those of legacy traces.
 fn name_of(subject: &Subject, facts: u8) -> Name<'_> {
     Name { bytes: subject, number: u64::from(facts), kind: 5 }
 }
@@ -105,7 +105,7 @@ impl Trace<'_> {
 }
 
 impl OriginFilters {
-    /// Switches to facts. The histories up to `compacted` have left the traces of protocol 16.
+    /// Switches to facts. The histories up to `compacted` have left legacy traces.
     pub(crate) fn begin_summary(&mut self, compacted: Timestamp) {
         self.summary.get_or_insert(Summary { since: compacted, undated: compacted, ..Summary::default() });
     }

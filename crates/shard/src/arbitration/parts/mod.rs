@@ -1,4 +1,4 @@
-//! The rule of parts, by which the log resolves a weak write from protocol 16 on
+//! The rule of parts, by which the log resolves a weak write
 //! (`docs/internals/arbitration.md`, *Parts*):
 //!
 //! > A key consists of parts: its expiry, and each field, member or top-level JSON member. A string

@@ -12,17 +12,13 @@
 //! This holds only at the replica's own safe time. It is not coverage that the replica may send to
 //! others.
 
-use crate::arbitration::Arbitration;
-use crate::rebuilds::Rebuilds;
+mod legacy;
+
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::log::tentative::Origin;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// An earlier version's entry lists at most this many data directories of a node, the newest. No
-/// node has had more, but the number comes from a peer or a disk.
-const LISTED_DATA_DIRS: usize = 128;
 
 /// The list entry of an origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,31 +39,6 @@ impl Origins {
     pub fn bootstrap(nodes: &[NodeId]) -> Origins {
         let listing = Listing { since: Some(Timestamp::ZERO), base: 0 };
         Origins(nodes.iter().map(|node| (Origin::first_of(*node), listing)).collect())
-    }
-
-    /// The list for tables of an earlier version, which had none. It is the same as if the present
-    /// version had applied all entries of such a log.
-    pub(super) fn of_earlier_tables(
-        initial_members: &[NodeId],
-        rebuilds: &Rebuilds,
-        arbitration: &Arbitration,
-    ) -> Origins {
-        let mut origins = Origins::bootstrap(initial_members);
-        for (replica, rebuild) in rebuilds.iter() {
-            origins.list_data_dirs(replica.node(), rebuild.data_dir, arbitration);
-        }
-        origins.0.retain(|origin, _| !arbitration.is_closed(*origin));
-        origins
-    }
-
-    /// Handles an earlier version's entry that readmits a replica with the data directory of this
-    /// number. Every data directory up to that one may have accepted writes.
-    pub(super) fn list_data_dirs(&mut self, node: NodeId, data_dir_number: u32, arbitration: &Arbitration) {
-        let numbers = (1..=data_dir_number).rev().take(LISTED_DATA_DIRS);
-        let all = numbers.map(|data_dir_number| Origin::of_data_dir(node, data_dir_number));
-        for origin in all.filter(|origin| !arbitration.is_closed(*origin)) {
-            self.0.entry(origin).or_insert(Listing { since: None, base: 0 });
-        }
     }
 
     /// Lists the origin of a replica that was admitted at `at`. The origin has no unresolved write
