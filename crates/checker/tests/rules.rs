@@ -485,5 +485,5 @@ fn a_search_that_would_take_too_long_is_undecided_and_never_legal() {
     let Verdict::Undecided(reason) = check_by_search(&operations, few) else { panic!() };
     assert!(reason.contains("81 operations of one key, limit 80"), "{reason}");
     let no_memory = SearchLimits { cache_bytes: 1_000, ..SearchLimits::default() };
-    assert!(matches!(check_by_search(&operations, no_memory), Verdict::Undecided(_)));
+    std::assert_matches!(check_by_search(&operations, no_memory), Verdict::Undecided(_));
 }

@@ -328,8 +328,8 @@ mod tests {
     fn a_command_applied_on_some_shards_only_is_unknown() {
         let failed = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, "no"));
         let outcome = gather(Gather::AllOk, true, vec![done(Reply::OK), failed.clone()]);
-        assert!(matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown));
+        std::assert_matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown);
         let outcome = gather(Gather::AllOk, true, vec![failed.clone(), failed]);
-        assert!(matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::NoQuorum));
+        std::assert_matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::NoQuorum);
     }
 }

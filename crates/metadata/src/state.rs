@@ -608,7 +608,7 @@ pub(crate) mod tests {
             }
         }
         state.map.shards[0].replicas[0] = NodeId(8);
-        assert!(matches!(MetadataState::decode(&state.encode()), Err(DecodeError::Broken(_))));
+        std::assert_matches!(MetadataState::decode(&state.encode()), Err(DecodeError::Broken(_)));
         let change = Change::MemberStarted { member: started(&state, 1, 3) };
         assert_eq!(Change::decode(&change.encode()), Ok(change));
         assert_eq!(Change::decode(&[1, 7]), Err(DecodeError::Damaged));

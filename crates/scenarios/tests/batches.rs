@@ -156,7 +156,7 @@ fn a_write_of_several_shards_steps_down_when_the_sequencer_cannot_execute_it() {
         cluster.pass(3_000);
         // A write that a node may have received keeps its step, and its outcome is then unknown.
         if key == "a" || !matches!(&outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown) {
-            assert!(matches!(outcome, Outcome::Done { reply: Reply::OK, .. }), "{key}: {outcome:?}");
+            std::assert_matches!(outcome, Outcome::Done { reply: Reply::OK, .. }, "{key}: {outcome:?}");
             assert_eq!(cluster.call(0, "MGET a b c"), Reply::Array(["1", "2", "3"].map(text).to_vec()));
         }
     }
@@ -194,7 +194,7 @@ fn at_the_memory_limit_only_requests_that_grow_the_data_fail_and_wholly() {
     assert_eq!(cluster.call(2, "RENAME c a"), Reply::OK);
     assert_eq!(cluster.call(2, "LMOVE {c}list {a}list LEFT LEFT"), text("1"));
     assert_eq!(cluster.call(2, "SMOVE {c}set {a}set 1"), Reply::Int(1));
-    assert!(matches!(cluster.outcome(2, "COPY a c"), Outcome::Failed(_)));
+    std::assert_matches!(cluster.outcome(2, "COPY a c"), Outcome::Failed(_));
     // A script whose first write cannot grow the data may add a little, so a worker can drain a
     // queue.
     let mut after_pop = |write: &str| {
@@ -370,7 +370,7 @@ fn a_reply_that_no_frame_can_carry_discards_only_its_own_transaction() {
         if client == 5 {
             assert!(reply.is_error(), "{reply:?}");
         } else {
-            assert!(matches!(&reply, Reply::Array(replies) if replies[0] == Reply::Int(1)), "{reply:?}");
+            std::assert_matches!(&reply, Reply::Array(replies) if replies[0] == Reply::Int(1), "{reply:?}");
         }
     }
     assert_eq!(cluster.call(2, "GET c"), text("7"));

@@ -246,7 +246,7 @@ fn an_entry_wakes_all_readers_of_its_stream_and_one_consumer_of_a_group() {
     let waiting = ask(&mut cluster, 0, "XREADGROUP GROUP g ann BLOCK 0 STREAMS s >");
     cluster.pass(20);
     cluster.call(1, "XGROUP DESTROY s g");
-    assert!(matches!(answer(&mut cluster, waiting), Reply::Error(text) if text.starts_with("NOGROUP")));
+    std::assert_matches!(answer(&mut cluster, waiting), Reply::Error(text) if text.starts_with("NOGROUP"));
     let both = ask(&mut cluster, 0, "XREAD STREAMS none s 0 6");
     assert_eq!(answer(&mut cluster, both), entries("s", &[("7-0", "next")]), "in two shards, at once");
     let none = ask(&mut cluster, 0, "XREAD BLOCK 30 STREAMS s $");

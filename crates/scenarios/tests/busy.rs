@@ -107,7 +107,7 @@ fn a_pipeline_of_slow_writes_does_not_time_out_while_its_replies_keep_arriving()
     cluster.resume_disk();
     for request in requests {
         cluster.until("the next reply", |cluster| cluster.answers.contains_key(&(0, request)));
-        assert!(matches!(cluster.reply_to(0, request), Reply::Array(_)));
+        std::assert_matches!(cluster.reply_to(0, request), Reply::Array(_));
         assert!(!cluster.answers.contains_key(&(0, request + 1)), "the replies arrive one by one");
         stall(&mut cluster, &[0], MAX_BUSY_MS / 3, MAX_BUSY_MS);
     }
@@ -180,7 +180,7 @@ fn requests_wait_for_a_busy_leader_unless_they_have_a_deadline_and_are_sent_once
 
     let hurried = with_deadline(&mut cluster, other, 500);
     stall(&mut cluster, &[busy], 600, 600);
-    assert!(matches!(cluster.answers.get(&(other, hurried)), Some(Outcome::Failed(_))));
+    std::assert_matches!(cluster.answers.get(&(other, hurried)), Some(Outcome::Failed(_)));
 }
 
 #[track_caller]
@@ -366,7 +366,7 @@ fn a_replica_does_not_wait_for_a_busy_node_beyond_an_explicit_deadline() {
     stall(&mut cluster, &[busy], 3_000, 3_000);
     cluster.lost = None;
     let outcome = cluster.outcome_of(at, request, "INCR");
-    assert!(matches!(&outcome, Outcome::Failed(it) if it.kind == ErrorKind::Behind), "{outcome:?}");
+    std::assert_matches!(&outcome, Outcome::Failed(it) if it.kind == ErrorKind::Behind, "{outcome:?}");
     cluster.pass(1_000);
     assert_eq!(cluster.call(at, "GET a"), text("1"));
 }
@@ -424,6 +424,6 @@ fn a_write_whose_step_has_ended_at_a_busy_replica_steps_down() {
         cluster.pass(10);
         stall(&mut cluster, &[replica], busy_ms, busy_ms);
         cluster.pass(200);
-        assert!(matches!(cluster.answers.get(&(at, request)), Some(Outcome::Done { .. })), "{replica}");
+        std::assert_matches!(cluster.answers.get(&(at, request)), Some(Outcome::Done { .. }), "{replica}");
     }
 }

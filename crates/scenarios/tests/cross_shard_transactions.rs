@@ -88,7 +88,7 @@ fn replies_are_in_command_order_across_shards() {
         ["SET a 1", "MSET b 2 c 3 d x", "INCR d", "MGET d c b a", "DEL a b none", "DBSIZE", "EXISTS a c"];
     let found = replies(exec(&mut cluster, 1, &lines));
     assert_eq!(found[..2], [Reply::OK, Reply::OK]);
-    assert!(matches!(&found[2], Reply::Error(text) if text.starts_with("ERR value is not an integer")));
+    std::assert_matches!(&found[2], Reply::Error(text) if text.starts_with("ERR value is not an integer"));
     assert_eq!(found[3], Reply::Array(vec![text("x"), text("3"), text("2"), text("1")]));
     assert_eq!(found[4..], [Reply::Int(2), Reply::Int(2), Reply::Int(1)]);
     assert_eq!(
@@ -115,7 +115,7 @@ fn flushall_leaves_the_scripts_alone_or_in_a_transaction() {
         assert_eq!(cluster.call(2, "MGET a b"), Reply::Array(vec![Reply::Nil, Reply::Nil]));
         let request = cluster.send_request(2, Request::new(on_scripts("GET script")));
         let outcome = cluster.outcome_of(2, request, "a read");
-        assert!(matches!(&outcome, Outcome::Done { reply, .. } if *reply == text("text")), "{outcome:?}");
+        std::assert_matches!(&outcome, Outcome::Done { reply, .. } if *reply == text("text"), "{outcome:?}");
     }
 }
 

@@ -139,7 +139,7 @@ fn a_snapshot_of_a_newer_format_is_not_damage() {
     let header = [&b"QRTSNAPS\x09"[..], &[0; 19], &[29, 239, 194, 103]].concat();
     cluster.data_dirs[2].write(&before[0], 0, &header).expect("written");
     let error = cluster.begin(2).err().expect("it does not start");
-    assert!(matches!(error, StartError::Snapshot(SnapshotError::TooNew { version: 9, .. })), "{error}");
+    std::assert_matches!(error, StartError::Snapshot(SnapshotError::TooNew { version: 9, .. }), "{error}");
     assert!(!error.to_string().contains("rebuild"), "{error}");
     assert_eq!(files(&mut cluster, 2, "snapshot-"), before);
 }

@@ -337,7 +337,7 @@ fn a_write_that_a_replica_may_have_accepted_does_not_become_a_hint() {
     link(&mut cluster, false);
     cluster.until("it is answered", |cluster| cluster.answers.contains_key(&(CUSTODIAN, request)));
     let outcome = cluster.answers.remove(&(CUSTODIAN, request)).expect("checked above");
-    assert!(matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown));
+    std::assert_matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown);
     assert_eq!(hints(&cluster), 0);
 }
 
@@ -486,7 +486,7 @@ fn among_hints_and_other_tentative_writes_the_newest_wins() {
     let mut shard = Shard::new();
     assert_eq!(shard.weak(1, 30, "SET k newer"), Verdict::Applied);
     let lost = shard.hint(20, "SET k older");
-    assert!(matches!(lost, Verdict::Superseded(SupersedeReason::Newer { .. })), "{lost:?}");
+    std::assert_matches!(lost, Verdict::Superseded(SupersedeReason::Newer { .. }), "{lost:?}");
     assert_eq!(shard.hint(40, "SET k newest"), Verdict::Applied);
     assert_eq!(shard.hint(41, "DEL k"), Verdict::Applied);
     assert_eq!(shard.hint(42, "SET k again"), Verdict::Applied, "its own deletion is remembered");
@@ -574,7 +574,7 @@ fn a_hint_does_not_undo_what_is_forgotten_of_one_field() {
     assert_eq!(shard.weak(3, 60, "HSET h b v"), Verdict::Applied);
     assert_eq!(shard.weak(4, 61, "SADD s other"), Verdict::Applied);
     let lost = shard.hint(40, "HSET h a older");
-    assert!(matches!(lost, Verdict::Superseded(SupersedeReason::Newer { .. })), "{lost:?}");
+    std::assert_matches!(lost, Verdict::Superseded(SupersedeReason::Newer { .. }), "{lost:?}");
     assert!(is_unsure(shard.hint(70, "SREM s theirs")), "the write that added it is forgotten");
     assert_eq!(shard.hint(71, "SADD s theirs"), Verdict::Applied);
     assert!(is_unsure(shard.hint(72, "SREM s theirs")), "also if it was put in twice");

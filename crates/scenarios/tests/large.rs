@@ -95,5 +95,5 @@ fn large_reads_are_served_one_per_flush() {
         rounds += 1;
         assert!(rounds < 1_000, "they are not answered");
     }
-    assert!(matches!(cluster.outcome(0, "GET small"), Outcome::Done { .. }));
+    std::assert_matches!(cluster.outcome(0, "GET small"), Outcome::Done { .. });
 }

@@ -49,12 +49,12 @@ fn transactions_on_lost_shards_delay_no_bystander() {
         for line in [format!("MSET {a} 1 {b} 1"), format!("INCR {hot}"), format!("SET {{{hot}}}cold 1")] {
             let sent = cluster.send_request(at, request(&line));
             cluster.pass(50);
-            assert!(matches!(cluster.answers.remove(&(at, sent)), Some(Outcome::Done { .. })), "{line}");
+            std::assert_matches!(cluster.answers.remove(&(at, sent)), Some(Outcome::Done { .. }), "{line}");
         }
     }
     for request in doomed {
         let outcome = cluster.outcome_of(at, request, "a transaction");
-        assert!(matches!(&outcome, Outcome::Failed(it) if it.kind == ErrorKind::NoQuorum), "{outcome:?}");
+        std::assert_matches!(&outcome, Outcome::Failed(it) if it.kind == ErrorKind::NoQuorum, "{outcome:?}");
     }
 }
 

@@ -136,6 +136,6 @@ fn a_long_transaction_of_small_edits_fits_where_its_result_does() {
         let lines: Vec<String> = (1..=1_000).map(|number| line.replace('#', &number.to_string())).collect();
         let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
         let request = cluster.send_request(0, crate::cluster::lines::transaction(Vec::new(), &lines));
-        assert!(matches!(cluster.reply_to(0, request), Reply::Array(all) if all.len() == 1_000), "{line}");
+        std::assert_matches!(cluster.reply_to(0, request), Reply::Array(all) if all.len() == 1_000, "{line}");
     }
 }

@@ -124,7 +124,7 @@ fn a_write_with_its_own_deadline_fails_at_that_deadline() {
         request.deadline_ms = Some(deadline_ms);
         let begun_ms = cluster.now.wall_ms;
         let number = cluster.send_request(at, request);
-        assert!(matches!(cluster.outcome_of(at, number, "SET"), Outcome::Failed(_)));
+        std::assert_matches!(cluster.outcome_of(at, number, "SET"), Outcome::Failed(_));
         assert!((deadline_ms..deadline_ms + 60).contains(&(cluster.now.wall_ms - begun_ms)), "{deadline_ms}");
     }
 }

@@ -135,7 +135,7 @@ fn a_weak_write_that_waits_at_a_replica_goes_to_another_when_that_one_is_quarant
     cluster.lost = Some(Box::new(asks_for_rebuild));
     cluster.until("the write is answered", |cluster| cluster.answers.contains_key(&(2, write)));
     let outcome = &cluster.answers[&(2, write)];
-    assert!(matches!(outcome, Outcome::Done { reply: Reply::Int(1), .. }), "{outcome:?}");
+    std::assert_matches!(outcome, Outcome::Done { reply: Reply::Int(1), .. }, "{outcome:?}");
 }
 
 #[test]
@@ -194,11 +194,11 @@ fn a_reader_of_a_quarantined_origin(planted: Planted) -> Outcome {
 #[test]
 fn a_quarantined_replica_does_not_report_its_writes_as_resolved() {
     let outcome = a_reader_of_a_quarantined_origin(Planted::Nothing);
-    assert!(matches!(&outcome, Outcome::Failed(why) if why.kind == ErrorKind::Behind), "{outcome:?}");
+    std::assert_matches!(&outcome, Outcome::Failed(why) if why.kind == ErrorKind::Behind, "{outcome:?}");
 }
 
 #[test]
 fn a_quarantined_replica_that_reports_its_writes_as_resolved_is_caught() {
     let outcome = a_reader_of_a_quarantined_origin(Planted::BaseIsNewest);
-    assert!(matches!(outcome, Outcome::Done { reply: Reply::Nil, .. }), "{outcome:?}");
+    std::assert_matches!(outcome, Outcome::Done { reply: Reply::Nil, .. }, "{outcome:?}");
 }

@@ -21,7 +21,7 @@ fn read_large(worker: usize) -> String {
 fn fill_table(cluster: &mut Cluster) {
     cluster.call(0, "SETRANGE large 1048576 x");
     for worker in 0..16 {
-        assert!(matches!(cluster.call(0, &read_large(worker)), Reply::Bulk(_)));
+        std::assert_matches!(cluster.call(0, &read_large(worker)), Reply::Bulk(_));
     }
 }
 
@@ -32,7 +32,7 @@ fn a_full_table_drops_its_oldest_reply_and_that_id_stays_applied() {
     assert_eq!(cluster.call(0, "WITH m eventual ID weak:1 DO INCR m"), Reply::Int(1));
     assert_eq!(cluster.call(0, INCREMENT), Reply::Int(1));
     assert_eq!(cluster.fails(0, &read_large(0)), ErrorKind::Expired);
-    assert!(matches!(cluster.call(0, &read_large(15)), Reply::Bulk(_)));
+    std::assert_matches!(cluster.call(0, &read_large(15)), Reply::Bulk(_));
     let stats = WholeNode(vec![cluster.cores[0].as_ref().expect("it runs")]);
     assert_eq!(stats.info_stats(cluster.now).dropped_replies, 1);
 }

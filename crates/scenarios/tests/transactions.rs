@@ -62,7 +62,7 @@ fn a_transaction_returns_all_replies_and_continues_after_an_error() {
     let mut cluster = started(3, 4);
     let lines = ["SET {a}s v", "INCR {a}s", "INCR {a}n", "MGET {a}s {a}n", "EXISTS {a}n {a}x"];
     let Reply::Array(replies) = reply(exec(&mut cluster, 1, vec![], &lines)) else { panic!("an array") };
-    assert!(matches!(&replies[1], Reply::Error(text) if text.starts_with("ERR value is not an integer")));
+    std::assert_matches!(&replies[1], Reply::Error(text) if text.starts_with("ERR value is not an integer"));
     assert_eq!(replies[2..], [Reply::Int(1), Reply::Array(vec![text("v"), text("1")]), Reply::Int(1)]);
     assert_eq!(cluster.call(0, "GET {a}n"), text("1"));
 }
@@ -175,7 +175,7 @@ fn scripts_lose_no_update_and_write_all_or_nothing() {
     let one = Database::selected(1).expect("there is one");
     cluster.script_budget.set(MIN_SCRIPT_BUDGET);
     let broken = reply(outcome(&mut cluster, 0, eval("SET a 1;SET b 1;while true do end", one)));
-    assert!(matches!(&broken, Reply::Error(text) if text.contains("exceeded its budget")), "{broken:?}");
+    std::assert_matches!(&broken, Reply::Error(text) if text.contains("exceeded its budget"), "{broken:?}");
     cluster.script_budget.set(DEFAULT_SCRIPT_BUDGET);
     let megabytes = MAX_SCRIPT_EFFECT_BYTES >> 20;
     let much = format!("for _ = 0, {megabytes} do redis.pcall('SET', 'much', string.rep('x', 2^20)) end");

@@ -69,7 +69,7 @@ fn a_tentative_write_is_counted_wherever_it_is_held() {
     for round in 0..20 {
         let at = round % 3;
         for level in ["causal", "eventual"] {
-            assert!(matches!(cluster.call(at, &format!("INCR@{level} {level}{round}")), Reply::Int(_)));
+            std::assert_matches!(cluster.call(at, &format!("INCR@{level} {level}{round}")), Reply::Int(_));
             let (nodes, took) = timed(&mut cluster, at, "WAIT 2 1000");
             assert!(nodes == 2 && took < SOON, "{level}: {nodes} after {took:?}");
         }
@@ -92,7 +92,7 @@ fn a_coordinator_without_a_replica_counts_the_replicas() {
 fn a_partitioned_node_counts_no_replicas() {
     let mut cluster = split();
     for line in ["INCR@causal n", "INCR@eventual n"] {
-        assert!(matches!(cluster.call(2, line), Reply::Int(_)));
+        std::assert_matches!(cluster.call(2, line), Reply::Int(_));
         let (nodes, took) = timed(&mut cluster, 2, "WAIT 2 500");
         assert!(nodes == 0 && took >= Duration::from_millis(500), "{nodes} after {took:?}");
     }
@@ -212,7 +212,7 @@ fn acks_beyond_a_quorum_succeed_despite_lost_messages() {
     assert_eq!((held, cluster.answers.contains_key(&(0, request))), (0, false));
     cluster.lost = None;
     cluster.until("it is acknowledged", |cluster| cluster.answers.contains_key(&(0, request)));
-    assert!(matches!(cluster.answers.remove(&(0, request)), Some(Outcome::Done { .. })));
+    std::assert_matches!(cluster.answers.remove(&(0, request)), Some(Outcome::Done { .. }));
 
     // Half of the messages about tentative writes are lost.
     let mut random = seeded::Random::new(1);
@@ -232,7 +232,7 @@ fn a_partitioned_replica_does_not_count_for_acks() {
     let mut cluster = split();
     let request = cluster.send(0, "WITH k causal ACKS 3 DEADLINE 2000 DO SET k v");
     cluster.until("its deadline", |cluster| cluster.answers.contains_key(&(0, request)));
-    assert!(matches!(cluster.answers.remove(&(0, request)), Some(Outcome::Failed(_))));
+    std::assert_matches!(cluster.answers.remove(&(0, request)), Some(Outcome::Failed(_)));
     for at in 0..2 {
         cluster.inputs.push_back((at, Input::LinkDown { node: NodeId(3) }));
     }

@@ -419,7 +419,7 @@ fn a_stored_stream_takes_precedence() {
 fn an_id_from_the_future_is_rejected() {
     let mut cluster = cluster();
     let line = format!("XREAD BLOCK 0 STREAMS __changes__: {}", cluster.now.wall_ms + 300);
-    assert!(matches!(call(&mut cluster, 0, &line), Reply::Error(text) if text.contains("future")));
+    std::assert_matches!(call(&mut cluster, 0, &line), Reply::Error(text) if text.contains("future"));
 }
 
 #[test]

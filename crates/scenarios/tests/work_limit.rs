@@ -115,7 +115,7 @@ fn a_panic_in_a_script_costs_only_that_script() {
         core.run_scripts_with(Box::new(Panicking));
     }
     let request = cluster.send_request(1, Request::new(script("k", "SET k 1")));
-    assert!(matches!(cluster.reply_to(1, request), Reply::Error(text) if text.contains("internal error")));
+    std::assert_matches!(cluster.reply_to(1, request), Reply::Error(text) if text.contains("internal error"));
     assert_eq!(cluster.call(1, "INCR k"), Reply::Int(1));
 }
 
@@ -244,7 +244,7 @@ fn one_shard_may_do_most_of_the_work() {
 #[test]
 fn the_shards_of_a_transaction_divide_the_room_for_replies_by_need() {
     let (reply, counter) = read_across_shards("GET ?", [8, 4, 1, 1]);
-    assert!(matches!(&reply, Reply::Array(all) if all.len() == 15 && !all.iter().any(Reply::is_error)));
+    std::assert_matches!(&reply, Reply::Array(all) if all.len() == 15 && !all.iter().any(Reply::is_error));
     assert_eq!(counter, text("1"));
 }
 
@@ -268,6 +268,6 @@ fn shards_stop_reading_once_their_replies_together_are_too_large() {
     let lines: Vec<&str> = reads.iter().flat_map(|read| [read.as_str(); 10]).collect();
     let request = cluster.send_request(1, transaction(Vec::new(), &lines));
     let reply = cluster.reply_to(1, request);
-    assert!(matches!(&reply, Reply::Error(text) if text.contains("too large together")), "{reply:?}");
+    std::assert_matches!(&reply, Reply::Error(text) if text.contains("too large together"), "{reply:?}");
     assert!((1..=MAX_BATCH_REPLY_BYTES / 4).contains(&voted_bytes.get()), "{voted_bytes:?}");
 }

@@ -215,7 +215,7 @@ redis.register_function{function_name='name', callback=function(keys) return key
             ("#!lua name=x\nwhile true do end", "timeout"),
         ] {
             let error = load(source).expect_err(source);
-            assert!(matches!(&error, Reply::Error(text) if text.contains(why)), "{source}: {error:?}");
+            std::assert_matches!(&error, Reply::Error(text) if text.contains(why), "{source}: {error:?}");
         }
     }
 }

@@ -383,7 +383,7 @@ mod tests {
         let copy = copy_of(&shard);
         let values = [shard.state(), &copy.state]
             .map(|state| state.get(&key(0)).unwrap().value.outside_page().unwrap());
-        assert!(matches!(values, [Value::List(own), Value::List(shared)] if Arc::ptr_eq(own, shared)));
+        std::assert_matches!(values, [Value::List(own), Value::List(shared)] if Arc::ptr_eq(own, shared));
     }
 
     #[test]

@@ -128,7 +128,7 @@ fn earlier_life() -> Life {
     // These are late writes: one that wins, one that had not seen a strong write, an older one, one
     // on a value of another type, adds and removals of members, and a field.
     assert_eq!(life.weak(dot(1, 1), 100, "SET a 2"), Verdict::Applied);
-    assert!(matches!(life.weak(dot(1, 2), 4, "SET b 2"), Verdict::Superseded(SupersedeReason::Strong(_))));
+    std::assert_matches!(life.weak(dot(1, 2), 4, "SET b 2"), Verdict::Superseded(SupersedeReason::Strong(_)));
     assert!(matches!(
         life.weak(dot(2, 1), 90, "SET a 3"),
         Verdict::Superseded(SupersedeReason::Newer { .. })
@@ -144,7 +144,7 @@ fn earlier_life() -> Life {
         gc_floor: Timestamp(22),
         watermarks: vec![watermark],
     });
-    assert!(matches!(life.weak(dot(1, 5), 40, "SET d 1"), Verdict::Superseded(SupersedeReason::Floor(_))));
+    std::assert_matches!(life.weak(dot(1, 5), 40, "SET d 1"), Verdict::Superseded(SupersedeReason::Floor(_)));
     life.enter(&LogEntry::Rebuilt {
         proposed: Timestamp::ZERO,
         replica: ReplicaId(2),
@@ -211,7 +211,7 @@ fn the_encoding_of_snapshot_tables_is_unchanged() {
     // The restored tables work: a repeated request ID returns its first reply, and a resolved late
     // write is not resolved again.
     let repeated = after.strong(client(3), EntryAction::Apply(write("INCRBY n 40")));
-    assert!(matches!(repeated, Outcome::Done { reply: Reply::Int(40), .. }), "{repeated:?}");
+    std::assert_matches!(repeated, Outcome::Done { reply: Reply::Int(40), .. }, "{repeated:?}");
     assert_eq!(after.weak(dot(2, 4), 93, "SREM u p"), Verdict::Repeated);
     assert_eq!(after.weak(dot(3, 1), 300, "SET late 1"), Verdict::Repeated, "its origin is closed");
 }
@@ -270,7 +270,7 @@ fn entries_of_protocol_13_keep_their_effect_on_a_full_table_of_request_ids() {
     assert_eq!(error(life.strong(id("other", 1), increment())), Some(ErrorKind::Retry));
     assert_eq!(life.weak_with(id("one", 1), dot(1, 1), 100, "INCR n"), Verdict::Applied);
     assert_eq!(life.weak_with(id("other", 1), dot(1, 2), 101, "INCR n"), Verdict::Applied);
-    assert!(matches!(life.strong(None, increment()), Outcome::Done { reply: Reply::Int(4), .. }));
+    std::assert_matches!(life.strong(None, increment()), Outcome::Done { reply: Reply::Int(4), .. });
     assert_eq!(format!("{:032x}", life.0.digest()), "79bf4dfbff3fd37feae94dc4cd800cd9");
 }
 
@@ -284,7 +284,7 @@ fn the_first_quota_frees_a_full_table_and_its_ids_stay_applied() {
     assert!(matches!(life.strong(id("other", 1), increment()), Outcome::Done { reply: Reply::Int(2), .. }));
     assert_eq!(error(life.strong(id("worker-0", 1), increment())), Some(ErrorKind::Expired));
     let newest = life.strong(id("worker-14", 1), increment());
-    assert!(matches!(newest, Outcome::Done { reply: Reply::Bulk(_), .. }));
+    std::assert_matches!(newest, Outcome::Done { reply: Reply::Bulk(_), .. });
 }
 
 /// The tables have a reply, a number without its reply, shortened and whole hashes, and compacted
@@ -327,7 +327,7 @@ fn the_encoding_of_a_shard_with_a_quota_is_unchanged() {
     assert_eq!(after.weak_with(id("d", 1), dot(1, 1), 200, "INCR n"), Verdict::Applied);
     for (number, id) in (2..).zip([id("a", 1), id("busy", 1), id("busy", 9)]) {
         let uncertain = after.weak_with(id, dot(1, number), 2, "INCR n");
-        assert!(matches!(uncertain, Verdict::Superseded(SupersedeReason::Floor(_))), "{uncertain:?}");
+        std::assert_matches!(uncertain, Verdict::Superseded(SupersedeReason::Floor(_)), "{uncertain:?}");
     }
     let version = |life: &Life| life.0.as_shard().expect("a shard").state().version_of(b"n");
     assert_eq!(version(&after), version(&before), "no attempt has taken effect");

@@ -301,12 +301,12 @@ mod tests {
         assert!(error_text(&["ls"]).contains("'keys'"));
         assert!(error_text(&["gett", "k"]).contains("'get'"), "clap's own");
         let set = Arguments::try_parse_from(["quartet", "set", "a", "b"]).unwrap();
-        assert!(matches!(set.command, Command::Put(_)), "`set` is an alias of `put`");
+        std::assert_matches!(set.command, Command::Put(_), "`set` is an alias of `put`");
     }
 
     #[test]
     fn negative_numbers_are_not_options() {
         let arguments = Arguments::try_parse_from(["quartet", "incr", "k", "-5"]).unwrap();
-        assert!(matches!(arguments.command, Command::Incr(Incr { by: -5, .. })));
+        std::assert_matches!(arguments.command, Command::Incr(Incr { by: -5, .. }));
     }
 }

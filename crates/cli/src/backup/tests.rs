@@ -121,7 +121,7 @@ fn a_damaged_file_is_not_reused() {
             let files = manifest("a").shards;
             location.change(&name(1), &files[0].name(), damage);
             let mut backup = location.open().begin(&name(2)).unwrap();
-            assert!(matches!(backup.reuse(&name(1), &files[0]), Reuse::Damaged(_)));
+            std::assert_matches!(backup.reuse(&name(1), &files[0]), Reuse::Damaged(_));
             assert!(!backup.workspace().join(files[0].name()).exists());
             assert_eq!(location.store().read(&format!("{}/{}", name(2), files[0].name())), Ok(None));
             assert_eq!(backup.reuse(&name(0), &files[1]), Reuse::Unavailable);

@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn a_plain_line_needs_no_later_input() {
         let mut bytes = &b"1, 1, a ::: {\"b\": 1}\n1,2,a\n"[..];
-        assert!(matches!(Input::new(&mut bytes, false).next(), Some((1, Ok(_)))));
+        std::assert_matches!(Input::new(&mut bytes, false).next(), Some((1, Ok(_))));
         assert_eq!(bytes, b"1,2,a\n");
     }
 }

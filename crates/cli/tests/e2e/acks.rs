@@ -44,7 +44,7 @@ fn wait_returns_how_many_other_nodes_have_the_connections_writes() {
     isolate(&mut cluster, 3);
     let mut lone = cluster.socket(3);
     for line in ["INCR@causal alone", "INCR@eventual alone"] {
-        assert!(matches!(lone.call(line), Reply::Int(_)));
+        std::assert_matches!(lone.call(line), Reply::Int(_));
         let (nodes, took) = wait(&mut lone, 1, 500);
         assert!(nodes == 0 && took >= Duration::from_millis(500), "{nodes} after {took:?}");
     }

@@ -137,7 +137,7 @@ fn a_paused_node_does_not_respond_and_resumes_by_itself() {
     waiting.write_all(b"GET /healthz HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").expect("written");
     waiting.set_read_timeout(Some(Duration::from_millis(500))).expect("a timeout");
     let silence = waiting.read(&mut [0; 1]).expect_err("no answer");
-    assert!(matches!(silence.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut), "{silence}");
+    std::assert_matches!(silence.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut, "{silence}");
     // The paused node cannot process `heal`, so the command reports an unknown outcome.
     let output = fault(&cluster, 3, &["heal"]);
     if begun.elapsed() < Duration::from_secs(6) {

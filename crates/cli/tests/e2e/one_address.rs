@@ -87,7 +87,7 @@ fn administrative_commands_work_through_one_node() {
         ("QUARTET RECOVER REMOVE 1", "ERR node 1 is not lost"),
     ] {
         let reply = socket.call(command);
-        assert!(matches!(&reply, Reply::Error(text) if text.starts_with(error)), "{command}: {reply:?}");
+        std::assert_matches!(&reply, Reply::Error(text) if text.starts_with(error), "{command}: {reply:?}");
     }
 
     run_ok(&cluster, &["leave", "2"]);

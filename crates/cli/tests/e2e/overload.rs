@@ -164,5 +164,5 @@ fn a_client_that_reads_late_is_served_and_one_that_never_reads_is_closed() {
     let mut mute = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
     let more = question.repeat(1_000);
     let ended = (0..30).find_map(|_| mute.write_all(more.as_bytes()).err()).expect("it is not read for ever");
-    assert!(matches!(ended.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe), "{ended}");
+    std::assert_matches!(ended.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe, "{ended}");
 }

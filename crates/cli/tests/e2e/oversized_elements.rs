@@ -95,7 +95,7 @@ fn oversized_elements_reach_a_rebuilt_replica_other_shards_and_a_new_backup() {
     expect_exit(&run(Command::new(QUARTET).arg("rebuild").arg(cluster.data(2)), b""), 0);
     let _third = start(&cluster, 2);
     let mut socket = Socket::at_level(&cluster.address(2, 0), "linearizable");
-    assert!(matches!(socket.call("DUMP doc"), Reply::Bulk(payload) if payload.len() > LONG[0].2));
+    std::assert_matches!(socket.call("DUMP doc"), Reply::Bulk(payload) if payload.len() > LONG[0].2);
     rename_across_shards(&mut socket);
     assert_eq!(socket.call("COPY a doc"), Reply::Int(1));
     assert_eq!(socket.call("MOVE a 1"), Reply::Int(1));

@@ -117,7 +117,7 @@ fn an_endless_script_returns_the_error_of_its_budget_and_causes_no_election() {
     }
     for client in &mut clients {
         let reply = client.reply();
-        assert!(matches!(&reply, Reply::Error(text) if text.contains("exceeded its budget")), "{reply:?}");
+        std::assert_matches!(&reply, Reply::Error(text) if text.contains("exceeded its budget"), "{reply:?}");
     }
     assert_eq!(terms(&cluster), before);
 }

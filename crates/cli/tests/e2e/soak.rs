@@ -110,7 +110,7 @@ fn soak_slow_readers_do_not_slow_other_clients() {
         .map(|_| {
             let begin = Instant::now();
             let reply = connection.call(&[b"SET", b"small", b"v"], limit);
-            assert!(matches!(reply, Ok(Reply::Status(_) | Reply::Simple(_))), "{reply:?}");
+            std::assert_matches!(reply, Ok(Reply::Status(_) | Reply::Simple(_)), "{reply:?}");
             begin.elapsed()
         })
         .collect();

@@ -39,7 +39,7 @@ fn cluster() -> TestCluster {
 
 #[track_caller]
 fn assert_error(reply: &Reply, start: &str) {
-    assert!(matches!(reply, Reply::Error(text) if text.starts_with(start)), "{reply:?} is not {start}");
+    std::assert_matches!(reply, Reply::Error(text) if text.starts_with(start), "{reply:?} is not {start}");
 }
 
 /// Reduces a reply with META to the result and the level, which do not change between runs.

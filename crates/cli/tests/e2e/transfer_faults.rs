@@ -294,7 +294,7 @@ fn an_interrupted_import_leaves_no_key_half_written() {
         let (mut import, temporary) = stalled_import(&cluster, None, &[]);
         import.signal(signal);
         import.exit_code();
-        assert!(matches!(socket.call(&format!("TTL {temporary}")), Reply::Int(1..=600)));
+        std::assert_matches!(socket.call(&format!("TTL {temporary}")), Reply::Int(1..=600));
         socket.call(&format!("DEL {temporary}"));
         assert_intact(socket);
     }

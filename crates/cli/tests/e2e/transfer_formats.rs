@@ -183,5 +183,5 @@ fn dump_and_restore_name_their_limits() {
     assert!(error.message.contains("the limit of DUMP"), "{error}");
     let mut connection = Connection::open(&cluster.node(1).resp, None, TIMEOUT).expect("connected");
     let reply = connection.call(&[b"RESTORE", b"k", b"0", &vec![0; 97 << 20]], TIMEOUT).expect("a reply");
-    assert!(matches!(&reply, Reply::Error(text) if text.contains("quartet import")), "{reply:?}");
+    std::assert_matches!(&reply, Reply::Error(text) if text.contains("quartet import"), "{reply:?}");
 }

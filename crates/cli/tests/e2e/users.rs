@@ -37,7 +37,7 @@ fn a_change_is_enforced_on_every_node_when_it_returns() {
     admin.ok("ACL SETUSER ann resetkeys resetchannels");
     assert!(reader.error("GET k").starts_with("NOPERM"));
     assert!(queued.error("EXEC").contains("NOPERM"));
-    assert!(matches!(blocked.reply(), Reply::Error(text) if text.starts_with("NOPERM")));
+    std::assert_matches!(blocked.reply(), Reply::Error(text) if text.starts_with("NOPERM"));
     assert_eq!((subscriber.try_reply(), cache.try_reply()), (None, None));
     watcher.ok("MULTI");
     assert!(watcher.error("EXEC").contains("NOPERM"));
@@ -276,7 +276,7 @@ fn repeated_failed_logins_are_delayed_and_others_are_not_locked_out() {
     let started = std::time::Instant::now();
     guesser.send(&["AUTH ann wrong"; 10].join("\n"));
     for _ in 0..10 {
-        assert!(matches!(guesser.reply(), Reply::Error(text) if text.starts_with("WRONGPASS")));
+        std::assert_matches!(guesser.reply(), Reply::Error(text) if text.starts_with("WRONGPASS"));
     }
     // This is a lower bound, so a slow machine cannot fail it.
     assert!(started.elapsed().as_millis() >= 700, "{:?}", started.elapsed());

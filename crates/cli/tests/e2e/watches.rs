@@ -144,7 +144,7 @@ fn a_user_gets_only_the_changes_that_it_may_read() {
     user.send("XREAD BLOCK 0 STREAMS __changes__: $");
     until("both watches wait", || admin.info("blocked_clients") == 2);
     admin.ok("ACL SETUSER ann resetkeys ~other:*");
-    assert!(matches!(user.reply(), Reply::Error(text) if text.starts_with("TRYAGAIN")));
+    std::assert_matches!(user.reply(), Reply::Error(text) if text.starts_with("TRYAGAIN"));
     admin.ok("MSET mine:2 a other:2 b");
     assert_eq!(events.expect("change").1["key"], "other:2");
     admin.ok("ACL SETUSER ann off");

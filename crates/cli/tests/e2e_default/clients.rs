@@ -215,7 +215,7 @@ fn our_own_client_does_every_operation() {
     assert!(!client.set("k", "w", &SetOptions::new().if_absent()).unwrap());
     assert!(client.set("k", "w", &SetOptions::new().if_present().ttl(Duration::from_secs(500))).unwrap());
     assert!(!client.set("absent", "w", &SetOptions::new().if_present()).unwrap());
-    assert!(matches!(client.ttl("k").unwrap(), Ttl::Left(left) if left > Duration::from_secs(400)));
+    std::assert_matches!(client.ttl("k").unwrap(), Ttl::Left(left) if left > Duration::from_secs(400));
     assert!(client.set("k", "x", &plain.clone().if_equals("w")).unwrap());
     assert_eq!(client.ttl("k").unwrap(), Ttl::Forever);
     assert!(client.expire("k", Duration::from_millis(1)).unwrap());

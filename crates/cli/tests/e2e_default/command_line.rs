@@ -194,7 +194,7 @@ fn unreachable_nodes_quorum_loss_and_bad_usage_have_exit_codes() {
     cluster.kill_all(&[2, 3]);
     // A minority may have taken the write, so it has not failed for certain.
     let output = cluster.quartet(&["put", "k", "v", "--deadline", "1500"]);
-    assert!(matches!(output.status.code(), Some(4 | 5)), "{}", stderr(&output));
+    std::assert_matches!(output.status.code(), Some(4 | 5), "{}", stderr(&output));
     // That deadline has outlasted any lease, under which node 1 could still serve the read.
     let output = cluster.quartet(&["get", "k", "--deadline", "1500"]);
     expect_exit(&output, 5);

@@ -131,7 +131,7 @@ fn a_disconnect_is_noticed_wherever_it_falls_in_a_pipeline() {
     for _ in 0..writes {
         client.send_words(&[b"SET".as_slice(), b"large", &vec![b'x'; 1 << 20]]);
     }
-    assert!(matches!(client.reply(), Reply::Error(text) if text.starts_with("UNBLOCKED too much")));
+    std::assert_matches!(client.reply(), Reply::Error(text) if text.starts_with("UNBLOCKED too much"));
     assert!((0..writes).all(|_| !client.reply().is_error()));
 
     assert_eq!(observer.call("RPUSH jobs job"), Reply::Int(1));

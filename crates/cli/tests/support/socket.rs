@@ -28,7 +28,7 @@ impl Socket {
     /// Connects with RESP3.
     pub(crate) fn resp3(address: &str) -> Socket {
         let mut socket = Socket::connect(address);
-        assert!(matches!(socket.call("HELLO 3"), Reply::Map(_)));
+        std::assert_matches!(socket.call("HELLO 3"), Reply::Map(_));
         socket
     }
 

@@ -758,7 +758,7 @@ mod tests {
         accept(&mut leader_state, forward(1, 0));
         let entries = propose(&mut leader_state, Mono(11_000_000), || Timestamp(1)).entries;
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
-        assert!(matches!(entry, LogEntry::Write { action: EntryAction::Nothing, .. }));
+        std::assert_matches!(entry, LogEntry::Write { action: EntryAction::Nothing, .. });
     }
 
     #[test]
@@ -767,7 +767,7 @@ mod tests {
         leader_state.accept(forward(1, 0), Some(GrowthRejection::ForMemory), 0, Mono(0), Excused::default());
         let batch = propose(&mut leader_state, Mono(0), || Timestamp(1));
         let entry: LogEntry = postcard::from_bytes(&batch.entries[0]).unwrap();
-        assert!(matches!(entry, LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. }));
+        std::assert_matches!(entry, LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. });
     }
 
     #[test]
@@ -800,7 +800,7 @@ mod tests {
         let now = Mono(0) + minute + second;
         let batch = leader_state.next_batch(now, excused, || Timestamp(1), |_, _| Admission::Propose);
         let entry: LogEntry = postcard::from_bytes(&batch.entries[0]).unwrap();
-        assert!(matches!(entry, LogEntry::Write { action: EntryAction::Apply(_), .. }));
+        std::assert_matches!(entry, LogEntry::Write { action: EntryAction::Apply(_), .. });
     }
 
     #[test]

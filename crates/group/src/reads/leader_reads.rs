@@ -455,7 +455,7 @@ mod tests {
         let round = reads.begin_round(Mono(1));
         reads.add(read());
         reads.use_lease(Mono(2), Term(2), LogIndex(5), LEASE);
-        assert!(matches!(&reads.take_answerable(LogIndex(5), |_| true)[..], [only] if !only.read.is_slow));
+        std::assert_matches!(&reads.take_answerable(LogIndex(5), |_| true)[..], [only] if !only.read.is_slow);
         reads.proven(round, LogIndex(5), Term(2), LEASE);
         assert!(
             matches!(&reads.take_answerable(LogIndex(5), |_| true)[..], [slow] if slow.valid_until.is_none())

@@ -197,7 +197,7 @@ mod tests {
         assert_eq!((late.poll(&users), late.poll(&users)), (Progress::New, Progress::Pending));
         let stale = late.change.clone().unwrap();
         run(&mut users, 2, set("ann", "+set"));
-        assert!(matches!(users.apply(&stale), ChangeOutcome::Rejected(_)));
+        std::assert_matches!(users.apply(&stale), ChangeOutcome::Rejected(_));
         assert_eq!(late.poll(&users), Progress::New);
         users.apply(late.change.as_ref().unwrap());
         assert_eq!(users.by_name["ann"].rules.0.join(" "), "off resetchannels -@all +set +get");
@@ -217,7 +217,7 @@ mod tests {
         let default = User::stored(DEFAULT_USER, &users.by_name[DEFAULT_USER].rules.0);
         assert!(default.accepts(b"sesame") && !default.is_open());
         let deletion = proposal(4, Edit::Delete(vec![DEFAULT_USER.to_owned()])).poll(&users);
-        assert!(matches!(deletion, Progress::Invalid(_)));
+        std::assert_matches!(deletion, Progress::Invalid(_));
     }
 
     #[test]

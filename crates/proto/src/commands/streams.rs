@@ -523,7 +523,7 @@ mod tests {
 
     #[test]
     fn stream_reads_are_immediate_or_blocking() {
-        assert!(matches!(parse("XREAD COUNT 2 STREAMS {a}1 {a}2 0 $"), Ok(Command::Read { .. })));
+        std::assert_matches!(parse("XREAD COUNT 2 STREAMS {a}1 {a}2 0 $"), Ok(Command::Read { .. }));
         let Ok(Command::Blocking(blocking)) = parse("XREAD BLOCK 0 STREAMS {a}1 {a}2 b 0 0 5") else {
             panic!("not blocking")
         };

@@ -177,13 +177,13 @@ fn expire_checks_ranges_and_options() {
 
 #[test]
 fn keys_of_one_slot_go_to_one_shard_and_others_are_scattered_or_go_across() {
-    assert!(matches!(command("mget {a}1 {a}2"), Command::Read { .. }));
-    assert!(matches!(command("mget a b"), Command::MGet { .. }));
-    assert!(matches!(command("del {a}1 {a}2"), Command::Write { .. }));
-    assert!(matches!(command("unlink a b"), Command::Del { .. }));
-    assert!(matches!(command("touch a b"), Command::Exists { .. }));
+    std::assert_matches!(command("mget {a}1 {a}2"), Command::Read { .. });
+    std::assert_matches!(command("mget a b"), Command::MGet { .. });
+    std::assert_matches!(command("del {a}1 {a}2"), Command::Write { .. });
+    std::assert_matches!(command("unlink a b"), Command::Del { .. });
+    std::assert_matches!(command("touch a b"), Command::Exists { .. });
     for line in ["msetnx a 1 b 2", "rename a b", "copy a b", "lcs a b"] {
-        assert!(matches!(command(line), Command::Across(across) if across.keys.len() == 2), "{line}");
+        std::assert_matches!(command(line), Command::Across(across) if across.keys.len() == 2, "{line}");
     }
 }
 
@@ -195,7 +195,7 @@ fn keys_are_bounded() {
     );
     let many = vec![Bytes::from("k"); MAX_KEYS_PER_COMMAND + 2];
     let mget = [vec![Bytes::from("mget")], many].concat();
-    assert!(matches!(parse(&mget), Err(Reply::Abort(text)) if text.starts_with("ERR more than")));
+    std::assert_matches!(parse(&mget), Err(Reply::Abort(text)) if text.starts_with("ERR more than"));
 }
 
 #[test]
@@ -286,12 +286,12 @@ fn commands_are_listed_with_their_levels() {
     let Reply::Array(columns) = &asked[0] else { panic!() };
     assert_eq!(columns[0], Reply::Bulk("get@causal".into()));
     assert_eq!(columns[3], Reply::Int(1));
-    assert!(matches!(asked[1], Reply::Array(_)));
+    std::assert_matches!(asked[1], Reply::Array(_));
     assert_eq!(asked[2..], [Reply::Nil, Reply::Nil]);
     let Reply::Array(asked) = command_info(&argv("spop@sequential spop@causal keys@causal")) else {
         panic!()
     };
-    assert!(matches!(asked[0], Reply::Array(_)));
+    std::assert_matches!(asked[0], Reply::Array(_));
     assert_eq!(asked[1..], [Reply::Nil, Reply::Nil], "unsupported levels are not listed");
 }
 
@@ -312,7 +312,7 @@ fn movable_keys_are_found() {
     assert!(error_of("WITH c linearizable DO zunion 2 {t}a {t}b").starts_with("ERR the key after WITH"));
     let long = Bytes::from(vec![b'k'; MAX_KEY_BYTES + 1]);
     let zunion = [argv("zunion 1"), vec![long]].concat();
-    assert!(matches!(parse(&zunion), Err(Reply::Abort(text)) if text.starts_with("ERR key is longer")));
+    std::assert_matches!(parse(&zunion), Err(Reply::Abort(text)) if text.starts_with("ERR key is longer"));
 }
 
 #[test]
@@ -361,12 +361,12 @@ fn multi_key_commands_can_span_slots() {
         "zmpop 2 a b min",
         "zintercard 2 a b",
     ] {
-        assert!(matches!(command(line), Command::Across(_) | Command::Blocking(_)), "{line}");
+        std::assert_matches!(command(line), Command::Across(_) | Command::Blocking(_), "{line}");
         let line = line.replace(" a", " {t}a").replace(" b", " {t}b").replace(" c", " {t}c");
-        assert!(matches!(command(&line), Command::Read { .. } | Command::Write { .. }), "{line}");
+        std::assert_matches!(command(&line), Command::Read { .. } | Command::Write { .. }, "{line}");
     }
     for line in ["sort {a}l by {a}w* store b", "sort l by w_*"] {
-        assert!(matches!(command(line), Command::Across(_)), "{line}");
+        std::assert_matches!(command(line), Command::Across(_), "{line}");
     }
 }
 

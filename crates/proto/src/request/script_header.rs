@@ -105,7 +105,7 @@ mod tests {
             ("#!lua name=x\n", "option: name"),
         ] {
             let error = Header::of(source.as_bytes()).expect("it has one").is_read_only().unwrap_err();
-            assert!(matches!(&error, Reply::Error(text) if text.contains(why)), "{error:?}");
+            std::assert_matches!(&error, Reply::Error(text) if text.contains(why), "{error:?}");
         }
     }
 }

@@ -134,12 +134,12 @@ mod tests {
 
     #[test]
     fn error_codes_are_classified() {
-        assert!(matches!(error("UNKNOWN maybe"), Verdict::Unknown(_)));
-        assert!(matches!(error("CLUSTERDOWN no leader"), Verdict::Elsewhere(_)));
-        assert!(matches!(error("TRYAGAIN busy"), Verdict::Retry(_)));
-        assert!(matches!(error("ERR expired: long ago"), Verdict::Error(ErrorKind::Unknown, _)));
+        std::assert_matches!(error("UNKNOWN maybe"), Verdict::Unknown(_));
+        std::assert_matches!(error("CLUSTERDOWN no leader"), Verdict::Elsewhere(_));
+        std::assert_matches!(error("TRYAGAIN busy"), Verdict::Retry(_));
+        std::assert_matches!(error("ERR expired: long ago"), Verdict::Error(ErrorKind::Unknown, _));
         assert!(matches!(error("ERR request ID reused: by another"), Verdict::Error(ErrorKind::Invalid, _)));
-        assert!(matches!(error("BEHIND try again"), Verdict::Behind(_)));
+        std::assert_matches!(error("BEHIND try again"), Verdict::Behind(_));
         assert!(matches!(
             error("ERR this session token is of another cluster"),
             Verdict::Error(ErrorKind::Invalid, _)
@@ -148,12 +148,12 @@ mod tests {
             error("ERR ACKS asks for more nodes than replicate the shard"),
             Verdict::Error(ErrorKind::Invalid, _)
         ));
-        assert!(matches!(error("LOADING"), Verdict::Elsewhere(_)));
+        std::assert_matches!(error("LOADING"), Verdict::Elsewhere(_));
         assert_eq!(error("MOVED 7 h:1"), Verdict::Moved(Slot(7), "h:1".to_owned()));
-        assert!(matches!(error("MOVED nonsense"), Verdict::Elsewhere(_)));
-        assert!(matches!(error("ERR syntax error"), Verdict::Error(ErrorKind::Invalid, _)));
-        assert!(matches!(error("ERR value is not an integer or out of range"), Verdict::Refused(_)));
-        assert!(matches!(error("WRONGTYPE …"), Verdict::Refused(_)));
-        assert!(matches!(error("OOM …"), Verdict::Error(ErrorKind::Refused, _)));
+        std::assert_matches!(error("MOVED nonsense"), Verdict::Elsewhere(_));
+        std::assert_matches!(error("ERR syntax error"), Verdict::Error(ErrorKind::Invalid, _));
+        std::assert_matches!(error("ERR value is not an integer or out of range"), Verdict::Refused(_));
+        std::assert_matches!(error("WRONGTYPE …"), Verdict::Refused(_));
+        std::assert_matches!(error("OOM …"), Verdict::Error(ErrorKind::Refused, _));
     }
 }

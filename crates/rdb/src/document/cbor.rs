@@ -246,7 +246,7 @@ mod tests {
         let announced =
             ["9b7fffffffffffffff 01", "bb7fffffffffffffff", "7b7fffffffffffffff", "d840 5b7fffffffffffffff"];
         for hex in [&foreign[..], &tagged, &malformed, &announced].concat() {
-            assert!(matches!(json_of_cbor(&bytes(hex)), Err(Unreadable::Content(_))), "{hex}");
+            std::assert_matches!(json_of_cbor(&bytes(hex)), Err(Unreadable::Content(_)), "{hex}");
         }
     }
 

@@ -169,6 +169,6 @@ mod tests {
     fn an_unknown_encoding_or_layout_is_skipped() {
         assert_eq!(read_whole(6, b"\x05\x03[1]\x00"), Err(Unreadable::Encoding(6)));
         assert_eq!(read_whole(0, b"\x02\x01\x00"), Err(Unreadable::Encoding(0)));
-        assert!(matches!(read_whole(4, b"\x02\x01\x00"), Err(Unreadable::Content(_))));
+        std::assert_matches!(read_whole(4, b"\x02\x01\x00"), Err(Unreadable::Content(_)));
     }
 }

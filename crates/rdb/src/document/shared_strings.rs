@@ -135,7 +135,7 @@ mod tests {
         for unknown in
             [&b"\x01\x03\0\0\0\xc7\x01"[..], b"\x03\xc7\0", b"\x04\x01", b"\x01\0", b"", b"\x03\xc6\x01"]
         {
-            assert!(matches!(text(strings, unknown), Err(Unreadable::Content(_))), "{unknown:?}");
+            std::assert_matches!(text(strings, unknown), Err(Unreadable::Content(_)), "{unknown:?}");
         }
     }
 

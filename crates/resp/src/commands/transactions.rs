@@ -533,7 +533,7 @@ mod tests {
         let keys = || argv("a b");
         transaction.watch(keys(), done(vec![seen(Reply::Int(5), 9), seen(Reply::Nil, 9)]));
         let again = transaction.watch(keys(), done(vec![seen(Reply::Int(7), 12), seen(Reply::Int(8), 12)]));
-        assert!(matches!(again, Outcome::Done { reply, .. } if reply == Reply::OK));
+        std::assert_matches!(again, Outcome::Done { reply, .. } if reply == Reply::OK);
         let versions: Vec<_> = transaction.watches.iter().map(|watch| (watch.version, watch.as_of)).collect();
         assert_eq!(versions, [(Some(Timestamp(5)), Timestamp(9)), (None, Timestamp(9))]);
         let lost = Outcome::Failed(proto::request::error::Failure::unknown());

@@ -672,7 +672,7 @@ mod tests {
         let request = pipeline.push(pending);
         pipeline.complete(request, done(Reply::Int(1)), Achieved::default(), Mono(9));
         let left = pipeline.pop(&mut out);
-        assert!(matches!(left, Some(Popped::Answered(Answered { started: Mono(3), begun: Mono(8), .. }))));
+        std::assert_matches!(left, Some(Popped::Answered(Answered { started: Mono(3), begun: Mono(8), .. })));
     }
 
     #[test]

@@ -187,7 +187,7 @@ mod tests {
         for order in ["QUARTET MEMBER DRAIN 2", "QUARTET MEMBER REMOVE 2 FORCE"] {
             for line in [order.to_owned(), format!("{order} DRYRUN")] {
                 let answer = checked(&line);
-                assert!(matches!(answer, Err(Rejected::Unsafe(_))), "{line}: {answer:?}");
+                std::assert_matches!(answer, Err(Rejected::Unsafe(_)), "{line}: {answer:?}");
             }
             let forced = checked(&format!("{order} UNSAFE")).expect(order);
             assert!(forced.changes.len() == 1 && forced.warnings[0].contains("no quorum"), "{forced:?}");

@@ -343,7 +343,7 @@ fn a_time_to_live_is_not_counted_from_before_it_was_set() {
     cluster.call(A, "SET a 1 PX 9000");
     cluster.lost = None;
     let Some(Reply::Array(replies)) = reply_of(&mut cluster, CLIENT, request) else { panic!("no reply") };
-    assert!(matches!(replies[1], Reply::Int(8_000..=9_000)), "{replies:?}");
+    std::assert_matches!(replies[1], Reply::Int(8_000..=9_000), "{replies:?}");
 }
 
 // The other rules are those of one state machine.

@@ -88,7 +88,7 @@ fn a_watch_that_counts_as_blocked_gets_the_next_change() {
     cluster.lost = None;
     cluster.until("the client counts", |cluster| blocked(cluster) == 1);
     cluster.call(A, "SET a 1");
-    assert!(matches!(cluster.reply_to(CLIENT, request), Reply::ByKey(_)));
+    std::assert_matches!(cluster.reply_to(CLIENT, request), Reply::ByKey(_));
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn an_isolated_node_fails_only_the_blocked_clients_that_chose_a_strong_level() {
     cluster.pass(100);
     cluster.part(&[CLIENT]);
     let outcome = cluster.outcome_of(CLIENT, named, "a reply");
-    assert!(matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::NoQuorum));
+    std::assert_matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::NoQuorum);
     cluster.part(&[]);
     cluster.call(A, "RPUSH a element");
     assert_eq!(cluster.reply_to(CLIENT, plain), Reply::Array(vec![text("a"), text("element")]));

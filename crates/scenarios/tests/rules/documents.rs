@@ -58,12 +58,12 @@ fn a_weak_transaction_that_exceeds_a_limit_in_the_log_loses_whole() {
     let cluster = &mut with_cart();
     let half = format!("\"{}\"", "x".repeat(proto::limits::MAX_VALUE_BYTES / 2));
     let lines = ["JSON.NUMINCRBY cart $.sum.n 1", &format!("JSON.SET cart $.away {half}")];
-    assert!(matches!(weak_transaction(cluster, AWAY, &lines), Reply::Array(_)));
+    std::assert_matches!(weak_transaction(cluster, AWAY, &lines), Reply::Array(_));
     run(cluster, HOME, &format!("JSON.SET cart $.home {half}"));
     heal(cluster);
     assert_eq!(cluster.call(HOME, "JSON.GET cart $.sum.n"), text("[0]"));
     let (_, record) = cluster.conflicts.last().expect("the loss is recorded");
-    assert!(matches!(&record.loss, Loss::Superseded(lost, SupersedeReason::Rejected) if lost.len() == 2));
+    std::assert_matches!(&record.loss, Loss::Superseded(lost, SupersedeReason::Rejected) if lost.len() == 2);
 }
 
 #[test]

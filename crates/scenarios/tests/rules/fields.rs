@@ -219,7 +219,7 @@ fn a_renewal_whose_value_has_expired_leaves_later_values_their_own_expiry() {
     cluster.pass(1_000);
     heal(cluster);
     assert_eq!(cluster.call(HOME, "MGET timed plain"), Reply::Array(["b", "b"].map(text).into()));
-    assert!(matches!(cluster.call(HOME, "TTL timed"), Reply::Int(900..=950)));
+    std::assert_matches!(cluster.call(HOME, "TTL timed"), Reply::Int(900..=950));
     assert_eq!(cluster.call(HOME, "TTL plain"), Reply::Int(-1));
 }
 

@@ -212,7 +212,7 @@ fn a_renewal_that_was_committed_unnoticed_causes_a_record_only_if_the_value_is_l
                 Some(Box::new(|it| matches!(it, Message::Consensus { to, .. } if to.node().0 == 3)));
             cluster.call(AWAY, "PEXPIRE@eventual cart 2000");
             cluster.pass(100);
-            assert!(matches!(cluster.call(HOME, "PTTL cart"), Reply::Int(1_000..)));
+            std::assert_matches!(cluster.call(HOME, "PTTL cart"), Reply::Int(1_000..));
             cluster.part(&[AWAY]);
             lose_from(cluster, 2);
             cluster.call(AWAY, "PEXPIRE@eventual cart 60000");

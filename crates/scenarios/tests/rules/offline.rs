@@ -395,7 +395,7 @@ fn a_key_with_very_many_unresolved_writes_stays_correct_while_both_sides_write()
     let increments = |count| (0..count).map(|_| "INCR@eventual sales".to_owned());
     cut_off(cluster);
     let last = pipeline(cluster, AWAY, increments(5_000)).pop();
-    assert!(matches!(last, Some(Outcome::Done { reply: Reply::Int(5_000), .. })), "{last:?}");
+    std::assert_matches!(last, Some(Outcome::Done { reply: Reply::Int(5_000), .. }), "{last:?}");
     pipeline(cluster, HOME, increments(300));
     cluster.part(&[]);
     let mut shown = 5_000;
@@ -638,7 +638,7 @@ fn a_returning_node_accepts_weak_writes_although_the_data_of_others_has_filled_i
     assert_eq!(cluster.call(AWAY, "STRLEN@eventual {b}:39"), Reply::Int(10_000));
     assert_eq!(cluster.call(AWAY, "SET@eventual {a}:new 1"), Reply::OK);
     let outcomes = pipeline(cluster, AWAY, (0..400).map(|_| "INCR@eventual {a}".to_owned()));
-    assert!(matches!(outcomes.last(), Some(Outcome::Failed(it)) if it.kind == ErrorKind::OutOfMemory));
+    std::assert_matches!(outcomes.last(), Some(Outcome::Failed(it)) if it.kind == ErrorKind::OutOfMemory);
 }
 
 fn tentative_writes(message: &Message) -> &[SharedOperation] {

@@ -93,7 +93,7 @@ fn a_value_that_was_renewed_in_time_and_then_deleted_is_not_recorded() {
     let (mut cluster, home, _) = returned(Planted::Nothing, &["cart"], 300_000);
     cluster.lost = Some(Box::new(|it| matches!(it, Message::OriginState { .. })));
     cluster.pass(5_000);
-    assert!(matches!(cluster.call(home, "TTL cart"), Reply::Int(600..)));
+    std::assert_matches!(cluster.call(home, "TTL cart"), Reply::Int(600..));
     cluster.call(home, "DEL cart");
     cluster.lost = None;
     heal(&mut cluster);

@@ -117,7 +117,7 @@ fn a_write_behind_a_lock_that_stays_fails_in_time_for_the_next_one() {
     commit_without_outcome(&mut cluster);
     let [locked, next] = send_all(&mut cluster, [request("INCR a"), request("INCR {a}other")]);
     let outcome = cluster.outcome_of(CLIENT, locked, "the write");
-    assert!(matches!(&outcome, Outcome::Failed(it) if it.kind == ErrorKind::NoQuorum), "{outcome:?}");
+    std::assert_matches!(&outcome, Outcome::Failed(it) if it.kind == ErrorKind::NoQuorum, "{outcome:?}");
     assert_eq!(reply_of(&mut cluster, CLIENT, next), Some(Reply::Int(1)));
 }
 

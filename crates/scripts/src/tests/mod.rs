@@ -85,7 +85,7 @@ fn text(text: &'static str) -> Reply {
 #[track_caller]
 fn is_discarded(source: &str, expected: &str) {
     let result = run_with(&mut LuaScripts::default(), source, &[]);
-    assert!(matches!(&result, Err(Reply::Error(text)) if text.contains(expected)), "{result:?}");
+    std::assert_matches!(&result, Err(Reply::Error(text)) if text.contains(expected), "{result:?}");
 }
 
 #[track_caller]
@@ -188,7 +188,7 @@ fn a_script_that_does_too_much_ends_and_the_next_one_runs() {
         &[],
         &mut Echo(Budget::new(DEFAULT_SCRIPT_BUDGET)),
     );
-    assert!(matches!(&error, Err(Reply::Error(text)) if text.contains("memory")), "{error:?}");
+    std::assert_matches!(&error, Err(Reply::Error(text)) if text.contains("memory"), "{error:?}");
     assert_eq!(run_with(&mut scripts, "return 1", &[]), Ok(Reply::Int(1)));
     assert!(run("return (").is_error() && run("error('own')").is_error());
 }
@@ -261,7 +261,7 @@ fn libraries_count_the_values_that_they_handle() {
         assert_eq!(run_with(&mut scripts, &small, &[]), Ok(Reply::Int(50_000)));
         let large = format!("{} for _ = 1, 5 do local copy = {library} end", make(50_000));
         let error = run_with(&mut scripts, &large, &[]).unwrap_err();
-        assert!(matches!(&error, Reply::Error(text) if text.contains("work units")), "{error:?}");
+        std::assert_matches!(&error, Reply::Error(text) if text.contains("work units"), "{error:?}");
     }
 }
 
@@ -273,7 +273,7 @@ fn cjson_settings_last_for_one_run() {
     let found = json(&format!("cjson.encode_invalid_numbers('null') {encode}"));
     assert_eq!(found, Reply::Array(vec![Reply::Int(1), text("[[null]]")]));
     let found = json(&format!("cjson.encode_invalid_numbers(true) cjson.encode_max_depth(1) {encode}"));
-    assert!(matches!(&found, Reply::Array(both) if both[0] == Reply::Nil), "{found:?}");
-    assert!(matches!(json(encode), Reply::Array(both) if both[0] == Reply::Nil), "the settings are gone");
+    std::assert_matches!(&found, Reply::Array(both) if both[0] == Reply::Nil, "{found:?}");
+    std::assert_matches!(json(encode), Reply::Array(both) if both[0] == Reply::Nil, "the settings are gone");
     assert_eq!(json("return cjson.encode_max_depth()"), Reply::Int(1000));
 }

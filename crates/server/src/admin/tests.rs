@@ -100,7 +100,7 @@ impl Test {
     #[track_caller]
     fn fails_with(&mut self, start: &str) {
         let replies = std::mem::take(&mut self.host.replies);
-        assert!(matches!(&replies[..], [Reply::Error(text)] if text.starts_with(start)), "{replies:?}");
+        std::assert_matches!(&replies[..], [Reply::Error(text)] if text.starts_with(start), "{replies:?}");
     }
 
     /// The kinds of findings in each reply since the last call.

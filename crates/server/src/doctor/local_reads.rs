@@ -63,7 +63,7 @@ mod tests {
             check(&Survey::of(status))
         };
         let noted = notes(vec![1, 2, 3], Vec::new(), Some("the reason"));
-        assert!(matches!(&noted[..], [only] if only.nodes == [1] && only.message.ends_with("the reason")));
+        std::assert_matches!(&noted[..], [only] if only.nodes == [1] && only.message.ends_with("the reason"));
         assert_eq!(notes(vec![1, 2, 3], Vec::new(), None), []);
         assert_eq!(notes(vec![1, 2], vec![2], Some("the reason")), []);
     }

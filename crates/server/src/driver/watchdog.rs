@@ -298,6 +298,6 @@ mod tests {
         watched.attach();
         let own = std::fs::read_to_string(watched.slot().thread.get().expect("Linux has it").join("stat"))
             .expect("readable");
-        assert!(matches!(parse_stat(&own), Some((true, _))), "this thread is running");
+        std::assert_matches!(parse_stat(&own), Some((true, _)), "this thread is running");
     }
 }

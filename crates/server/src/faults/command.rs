@@ -416,7 +416,7 @@ mod tests {
             .plan(&members, &Geography::default())
             .expect("it is possible");
         assert_eq!(plan.affected, members);
-        assert!(matches!(plan.request, FaultRequest::Cut(directions) if directions.len() == 4));
+        std::assert_matches!(plan.request, FaultRequest::Cut(directions) if directions.len() == 4);
         assert!(FaultCommand::Isolate(NodeId(1)).plan(&[NodeId(1)].into(), &Geography::default()).is_err());
     }
 }

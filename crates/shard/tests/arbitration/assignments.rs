@@ -77,7 +77,7 @@ fn a_deletion_during_a_partition_is_correct_in_both_resolution_orders(rules: Rul
 fn an_assignment_must_beat_the_newest_effect_and_an_effect_adds_to_whatever_is_there(rules: Rules) {
     let mut shard = Shard::new(rules);
     shard.commit(&operation(1, 1, 10, "INCR n"));
-    assert!(matches!(shard.commit(&operation(2, 1, 9, "SET n 100")), Verdict::Superseded(_)));
+    std::assert_matches!(shard.commit(&operation(2, 1, 9, "SET n 100")), Verdict::Superseded(_));
     assert_eq!(
         shard.commit(&Operation { predecessor: 1, ..operation(2, 2, 11, "SET n 100") }),
         Verdict::Applied

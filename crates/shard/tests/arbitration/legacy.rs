@@ -36,10 +36,10 @@ pub(super) fn accept(operation: &Operation, protocol: u8) -> Operation {
 fn an_assignment_of_the_whole_key_must_beat_its_elements_and_they_must_beat_it() {
     let mut shard = Shard::new(Rules::Legacy(13));
     shard.commit(&operation(1, 1, 10, "HSET h f v"));
-    assert!(matches!(shard.commit(&operation(2, 1, 9, "DEL h")), Verdict::Superseded(_)));
+    std::assert_matches!(shard.commit(&operation(2, 1, 9, "DEL h")), Verdict::Superseded(_));
     assert_eq!(shard.commit(&Operation { predecessor: 1, ..operation(2, 2, 20, "DEL h") }), Verdict::Applied);
     let late = Operation { predecessor: 1, ..operation(1, 2, 15, "HSET h g v") };
-    assert!(matches!(shard.commit(&late), Verdict::Superseded(SupersedeReason::Newer { .. })));
+    std::assert_matches!(shard.commit(&late), Verdict::Superseded(SupersedeReason::Newer { .. }));
     assert_eq!(shard.answer(&field("h", "g")).reply, Reply::Nil);
 }
 

@@ -108,7 +108,7 @@ fn a_write_follows_the_first_attempt_after_the_history_was_compacted() {
     shard.enter(&LogEntry::Quota { proposed: shard.now(), quota, seed: 7 });
     assert!(shard.shard().arbitration().is_empty());
     let mut shard = shard.restored();
-    assert!(matches!(shard.commit(&operation(3, 1, 150, "SET k concurrent")), Verdict::Superseded(_)));
+    std::assert_matches!(shard.commit(&operation(3, 1, 150, "SET k concurrent")), Verdict::Superseded(_));
     assert_eq!(shard.commit(&next_write_of_node_2()), Verdict::Applied);
     assert_eq!(shard.get("k").unwrap(), "second");
 }

@@ -59,5 +59,5 @@ fn relayed_commands_that_wait_for_a_slow_worker_are_limited() {
         }
         frontend.outbox().relayed_replies()
     });
-    assert!(matches!(&rejected[..], [(_, Reply::Error(text))] if text.starts_with("TRYAGAIN")));
+    std::assert_matches!(&rejected[..], [(_, Reply::Error(text))] if text.starts_with("TRYAGAIN"));
 }

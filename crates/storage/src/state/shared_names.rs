@@ -254,7 +254,7 @@ mod tests {
         let mut state = records(3);
         state.replace_slot(slot_of(b"k"), Arc::new(slot));
         assert_eq!(state.slot_digests(), source.slot_digests());
-        assert!(matches!(references(&state)[..], [9 | 10]));
+        std::assert_matches!(references(&state)[..], [9 | 10]);
         let mut empty = shard();
         let item = source.get(&key(5)).expect("a key");
         empty.put(&key(5), item.to_item());

@@ -33,7 +33,7 @@ fn a_failed_replacement_leaves_the_old_identity() {
     store(&mut disk, &sample()).expect("stored");
     disk.fail_sync = true;
     let next = Identity { incarnation: Incarnation(10), ..sample() };
-    assert!(matches!(store(&mut disk, &next), Err(IdentityError::Disk(error)) if error.sync));
+    std::assert_matches!(store(&mut disk, &next), Err(IdentityError::Disk(error)) if error.sync);
     assert_eq!(load(&mut disk), Ok(Some(sample())));
     disk.cut_power(&mut Random::new(1), PowerLoss::Torn);
     assert_eq!(load(&mut disk), Ok(Some(sample())));
@@ -47,13 +47,13 @@ fn every_bit_flip_and_truncation_is_detected() {
     for at in 0..whole.len() as u64 {
         for bit in 0..8 {
             disk.flip(IDENTITY_FILE, at, bit);
-            assert!(matches!(load(&mut disk), Err(IdentityError::Damaged { .. })), "byte {at} bit {bit}");
+            std::assert_matches!(load(&mut disk), Err(IdentityError::Damaged { .. }), "byte {at} bit {bit}");
             disk.flip(IDENTITY_FILE, at, bit);
         }
         disk.create("cut", 0).expect("create");
         disk.write("cut", 0, &whole[..at as usize]).expect("write");
         disk.rename("cut", IDENTITY_FILE).expect("rename");
-        assert!(matches!(load(&mut disk), Err(IdentityError::Damaged { .. })), "cut at {at}");
+        std::assert_matches!(load(&mut disk), Err(IdentityError::Damaged { .. }), "cut at {at}");
         store(&mut disk, &sample()).expect("stored");
     }
 }
@@ -101,8 +101,8 @@ fn the_incarnation_advances_on_a_full_disk_despite_crashes_at_every_step() {
             stored = found;
         }
         let other = Identity { node: NodeId(4), ..stored };
-        assert!(matches!(store(&mut disk, &other), Err(IdentityError::Disk(error)) if error.full));
+        std::assert_matches!(store(&mut disk, &other), Err(IdentityError::Disk(error)) if error.full);
         disk.flip(IDENTITY_FILE, 50, 0);
-        assert!(matches!(load(&mut disk), Err(IdentityError::Damaged { .. })));
+        std::assert_matches!(load(&mut disk), Err(IdentityError::Damaged { .. }));
     }
 }

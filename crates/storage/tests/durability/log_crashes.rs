@@ -193,7 +193,7 @@ impl World {
             return;
         };
         assert!(self.batch.is_none());
-        assert!(matches!(ops.last(), Some(DiskOp::Sync { .. })));
+        std::assert_matches!(ops.last(), Some(DiskOp::Sync { .. }));
         coverage.inline_segments += u64::from(matches!(ops[0], DiskOp::CreateZeroed { .. }));
         self.batch = Some(number);
         self.sealed = std::mem::take(&mut self.queued);
@@ -450,7 +450,7 @@ fn full_disk_is_detected_early_and_appends_continue() {
     }
     disk.full = false;
     let ops = append(&mut disk, &mut log, &[entries(1, 3, 1, 100, 1)]);
-    assert!(matches!(ops[0], DiskOp::CreateZeroed { .. }), "the first segment had more room: {ops:?}");
+    std::assert_matches!(ops[0], DiskOp::CreateZeroed { .. }, "the first segment had more room: {ops:?}");
     let (_, recovered) = Log::open_sized(&mut disk, &owner(2), SIZES).expect("opened");
     assert_eq!(recovered.groups[&GroupId(1)].entries.len(), 3);
 }
@@ -478,7 +478,7 @@ fn foreign_and_newer_segments_are_rejected() {
     assert!(error.to_string().contains("node 2, not to core 0 of node 3"), "{error}");
     let other_cluster = LogOwner { cluster: ClusterId([9; 16]), ..owner(1) };
     let error = Log::open_sized(&mut disk, &other_cluster, SIZES).err().expect("rejected");
-    assert!(matches!(error, LogError::Foreign { .. }), "{error}");
+    std::assert_matches!(error, LogError::Foreign { .. }, "{error}");
     let file = "log-0-00000000000000000001.seg";
     let mut header = disk.content(file)[..76].to_vec();
     header[8] = 3;

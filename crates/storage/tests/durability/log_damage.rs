@@ -156,7 +156,7 @@ fn a_capped_log_has_no_batch_whose_damage_looks_like_a_torn_write() {
         let mut damaged = disk.clone();
         damaged.flip(file, at, 3);
         let error = Log::open_sized(&mut damaged, &owner(1), SIZES).err();
-        assert!(matches!(error, Some(LogError::Damage { .. })), "byte {at}: {error:?}");
+        std::assert_matches!(error, Some(LogError::Damage { .. }), "byte {at}: {error:?}");
     }
     let (_, recovered) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("it is whole");
     assert_eq!(recovered.groups.values().map(|group| group.entries.len()).sum::<usize>(), 3);

@@ -36,7 +36,7 @@ fn assert_loss_is_noticed(disk: &FaultyDisk, kept_bytes: Option<usize>) {
     }
     let files = disk.list();
     let error = Log::open_sized(&mut disk, &owner(3), SIZES).err();
-    assert!(matches!(&error, Some(LogError::Damage { file, .. }) if *file == newest), "{error:?}");
+    std::assert_matches!(&error, Some(LogError::Damage { file, .. }) if *file == newest, "{error:?}");
     assert_eq!(disk.list(), files);
 }
 

@@ -78,9 +78,9 @@ fn a_damaged_missing_or_different_base_is_rejected() {
     }
     assert_eq!(disk.list().expect("list").len(), 2);
     write_all(&mut disk, writer(None, 1, &with_key(&old, "{3}a")), 1);
-    assert!(matches!(read(&mut disk, GROUP, LogIndex(2)), Err(SnapshotError::Damage { .. })));
+    std::assert_matches!(read(&mut disk, GROUP, LogIndex(2)), Err(SnapshotError::Damage { .. }));
     disk::run(&mut disk, &remove_ops(GROUP, LogIndex(1))).expect("a healthy disk");
-    assert!(matches!(read(&mut disk, GROUP, LogIndex(2)), Err(SnapshotError::Missing { .. })));
+    std::assert_matches!(read(&mut disk, GROUP, LogIndex(2)), Err(SnapshotError::Missing { .. }));
 }
 
 #[test]

@@ -107,7 +107,7 @@ fn every_bit_flip_and_truncation_is_rejected() {
         matches!(read(&mut disk, GROUP, LogIndex(44)), Err(SnapshotError::Damage { .. })),
         "bytes follow"
     );
-    assert!(matches!(read(&mut disk, GROUP, LogIndex(45)), Err(SnapshotError::Missing { .. })));
+    std::assert_matches!(read(&mut disk, GROUP, LogIndex(45)), Err(SnapshotError::Missing { .. }));
 }
 
 #[test]

@@ -264,7 +264,7 @@ mod tests {
         for bytes in saved {
             assert_eq!(all(&bytes), read, "{:?}", String::from_utf8_lossy(&bytes));
         }
-        assert!(matches!(&all(b"")[..], [warning] if warning.contains("the input is empty")));
+        std::assert_matches!(&all(b"")[..], [warning] if warning.contains("the input is empty"));
     }
 
     #[test]

@@ -361,8 +361,8 @@ mod tests {
             let command = Command { words, omitted: Vec::new(), bytes: 0 };
             Filter::new(&[], None).with_rounding(rounds_numbers).translate(0, command)
         };
-        assert!(matches!(translated(true), Ok(Action::Repair(..))));
-        assert!(matches!(translated(false), Ok(Action::Run(..))));
+        std::assert_matches!(translated(true), Ok(Action::Repair(..)));
+        std::assert_matches!(translated(false), Ok(Action::Run(..)));
     }
 
     #[test]

@@ -234,5 +234,5 @@ fn a_confirmed_node_joins_another_cluster_only_if_its_own_set_cannot_complete() 
 fn an_old_copy_of_an_initial_members_data_dir_does_not_join() {
     let mut single = SingleNode::new(None);
     single.deliver(&bootstrap_node(2), Stage::Bootstrapped { set: set(5, &[1, 2, 3]) });
-    assert!(matches!(single.outputs.last(), Some(Output::Failed(why)) if why.contains("old copy")));
+    std::assert_matches!(single.outputs.last(), Some(Output::Failed(why)) if why.contains("old copy"));
 }

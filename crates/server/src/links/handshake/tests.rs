@@ -148,7 +148,7 @@ fn rejection(kind: RejectionKind) -> Rejection {
 #[test]
 fn two_nodes_with_the_same_secret_connect() {
     let (dialler, accepter) = talk([Some("s"), Some("s")], false, everyone);
-    assert!(matches!(dialler, Ok(Progress::Done(hello)) if hello.node == NodeId(2)));
+    std::assert_matches!(dialler, Ok(Progress::Done(hello)) if hello.node == NodeId(2));
     assert!(matches!(accepter, Ok(Progress::Done(hello)) if hello.node == NodeId(1) && hello.has_password));
 }
 
@@ -164,8 +164,8 @@ fn without_a_secret_only_loopback_is_accepted() {
 #[test]
 fn different_secrets_fail_on_both_sides_without_revealing_a_proof() {
     let (dialler, accepter) = talk([Some("s"), Some("t")], true, everyone);
-    assert!(matches!(accepter, Err(HandshakeError::Rejected(_))));
-    assert!(matches!(dialler, Err(HandshakeError::RejectedByPeer { proven: false, .. })));
+    std::assert_matches!(accepter, Err(HandshakeError::Rejected(_)));
+    std::assert_matches!(dialler, Err(HandshakeError::RejectedByPeer { proven: false, .. }));
     let (dialler, accepter) = talk([None, Some("t")], true, everyone);
     assert!(dialler.is_err() && accepter.is_err());
     let (dialler, accepter) = talk([Some("s"), None], true, everyone);
@@ -202,9 +202,9 @@ fn a_newer_build_is_accepted_only_with_a_common_version() {
         let mut accepter = Handshake::new(Role::Accepter, hello(2, false), None, true, &mut out);
         accepter.receive(&mut bytes, |_| None, &mut out)
     };
-    assert!(matches!(receive(newest, newest + 1), Ok(Progress::More)));
+    std::assert_matches!(receive(newest, newest + 1), Ok(Progress::More));
     let end = receive(newest + 1, newest + 2);
-    assert!(matches!(end, Err(HandshakeError::Version(version)) if version == newest + 2), "{end:?}");
+    std::assert_matches!(end, Err(HandshakeError::Version(version)) if version == newest + 2, "{end:?}");
 }
 
 #[test]

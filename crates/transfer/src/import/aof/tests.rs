@@ -209,7 +209,7 @@ fn the_bitmap_commands_of_redis_8_12_apply_to_strings() {
     let commands = "BITCONVERT a; SETBIT a 1 1; BITCONVERT a; BITROAROP OR b a; BLESS SET b NO-EVICT";
     let (lines, issues) = piped(&aof(commands)).unwrap();
     assert_eq!(lines, piped(&aof("SET a @; SET b @")).unwrap().0);
-    assert!(matches!(&issues[..], [(Exit::Done, text)] if text.contains("NO-EVICT")), "{issues:?}");
+    std::assert_matches!(&issues[..], [(Exit::Done, text)] if text.contains("NO-EVICT"), "{issues:?}");
 }
 
 #[test]

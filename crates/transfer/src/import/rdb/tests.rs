@@ -158,7 +158,7 @@ fn unsupported_data_is_reported_and_reading_continues() {
     valkey.end.as_ref().expect("a sound file");
     valkey.has("set:packed", json!(["YQ==", "Yg==", "/w=="]));
     valkey.has("string:after", json!("last"));
-    assert!(matches!(valkey.keys["stream:one"][0].content, Content::Groups(_)), "it has no entries");
+    std::assert_matches!(valkey.keys["stream:one"][0].content, Content::Groups(_), "it has no entries");
     let issues = valkey.issues.join("\n");
     assert!(issues.contains("\"module:json\": skipped: Quartet cannot decode the document"), "{issues}");
 }
@@ -348,7 +348,7 @@ fn the_types_of_redis_8_12_are_converted_or_listed() {
     assert_eq!(*file.end.as_ref().expect("a sound file"), REDIS_8_12.len() as u64);
     file.has("protected", json!("v"));
     assert_eq!(file.keys["protected"][0].expires_at_ms, Some(LATE_MS));
-    assert!(matches!(&file.notices[..], [notice] if notice.contains("NO-EVICT")), "{:?}", file.notices);
+    std::assert_matches!(&file.notices[..], [notice] if notice.contains("NO-EVICT"), "{:?}", file.notices);
     file.has("hash:packed", json!({"age": "33", "name": "ann"}));
     file.has("hash:table", json!({"age": "33", "name": "ann"}));
     file.has("set:lasting", json!(["a", "b"]));
@@ -410,7 +410,7 @@ fn a_payload_has_the_names_of_its_template_and_may_begin_with_metadata() {
         assert!(read(&[b"\x1d", other_count, packed_values].concat()).is_err());
     }
     let with_metadata = read(b"\xf3\x01meta\x02\x05\0\x04\x01\x01f\x01v").unwrap();
-    assert!(matches!(&with_metadata[0], ImportItem::Issue(issue) if issue.text.contains("metadata")));
+    std::assert_matches!(&with_metadata[0], ImportItem::Issue(issue) if issue.text.contains("metadata"));
     assert_eq!(with_metadata[1..], plain);
 }
 

@@ -72,7 +72,7 @@ fn timeouts_between_rejections_do_not_keep_an_archiver_running() {
     assert_eq!(world.exits, [], "only a rejection ends it");
     world.node().fault = Some(Kind::Rejection);
     world.run(5 * SECOND);
-    assert!(matches!(&world.exits[..], [only] if only.kind == Kind::Rejection), "{:?}", world.exits);
+    std::assert_matches!(&world.exits[..], [only] if only.kind == Kind::Rejection, "{:?}", world.exits);
 }
 
 #[test]
