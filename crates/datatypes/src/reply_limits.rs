@@ -43,6 +43,6 @@ impl ReplyLimits {
     /// The limits of this state.
     #[inline]
     pub fn of(state: &ShardState) -> ReplyLimits {
-        if state.has_legacy_value_limit() { ReplyLimits::LEGACY } else { ReplyLimits::CURRENT }
+        if state.rules().has_legacy_value_limit() { ReplyLimits::LEGACY } else { ReplyLimits::CURRENT }
     }
 }

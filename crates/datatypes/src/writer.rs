@@ -123,7 +123,7 @@ impl<'a> Writer<'a> {
         events: &[Event],
         change: impl FnOnce(&mut C) -> (R, E),
     ) -> R {
-        let is_legacy = self.has_legacy_versions();
+        let is_legacy = self.rules().has_legacy_versions();
         let mut change = Some(change);
         let mut change = |collection: &mut C| {
             let (result, edited) = change.take().expect("the key exists or not")(collection);
@@ -135,7 +135,7 @@ impl<'a> Writer<'a> {
             ((result, changed), if is_legacy { changed.into() } else { edited })
         });
         let Some((result, changed)) = edited else {
-            let mut collection = C::created(self.has_legacy_values());
+            let mut collection = C::created(self.rules().has_legacy_values());
             let (result, edited) = change(&mut collection);
             if edited != Edited::No {
                 self.put(key, Item::new(collection.into_value(), self.ts(), None), events);
@@ -165,7 +165,7 @@ impl<'a> Writer<'a> {
 
     /// Reports a write that leaves an existing key as it was, and that Redis counts as a change.
     pub(crate) fn touch(&mut self, key: &[u8], event: Event) {
-        if !self.has_legacy_versions() {
+        if !self.rules().has_legacy_versions() {
             self.state.edit(key, self.state.last(), |_| ((), true));
         }
         self.record(key, &[event]);
@@ -184,8 +184,8 @@ impl<'a> Writer<'a> {
         event: Event,
         change: impl FnOnce(&mut TextEditor) -> (R, bool),
     ) -> R {
-        let may_be_long = !self.has_legacy_values();
-        let is_legacy = self.has_legacy_versions();
+        let may_be_long = !self.rules().has_legacy_values();
+        let is_legacy = self.rules().has_legacy_versions();
         let edit = |text: &mut Text| {
             let grows = text.view().len() < min_len;
             let mut editor = TextEditor::new(std::mem::take(text), min_len, may_be_long);
@@ -215,7 +215,7 @@ impl<'a> Writer<'a> {
     pub(crate) fn pass_through(&mut self, key: &[u8], events: &[Event]) {
         self.record_stored(key, events);
         self.mention(key, Event::DEL);
-        if !self.has_legacy_versions() {
+        if !self.rules().has_legacy_versions() {
             self.report.add(key, Role::Transient);
         }
     }

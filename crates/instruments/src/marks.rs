@@ -206,6 +206,7 @@ marks! {
     OverlayExtended: "a request uses the cached overlay of its key",
     LifetimeMoved: "a new expiry moves the lifetime of an unresolved write",
     NumberedBefore: "a resolved operation repeated a request ID",
+    LegacyRules: "a log brought in the rules of an earlier protocol",
     LegacyWrite: "a write met the rules of an earlier protocol",
     // snapshots
     OfferOutdated: "a snapshot was offered to a replica that needed none",

@@ -34,6 +34,7 @@ mod keyspace_notifications;
 mod lagging_replicas;
 mod large;
 mod leaving;
+mod legacy;
 mod listed_origins;
 mod long_logs;
 mod lost_shards;

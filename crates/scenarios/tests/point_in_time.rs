@@ -103,7 +103,7 @@ fn trouble(planted: Planted) -> Option<String> {
 fn first_write_after_a_restore(planted: Planted) -> Verdict {
     let node = NodeId(1);
     let machine =
-        || StateMachine::before_log(Slot(0), 16_384).with_initial_members(vec![node]).with_planted(planted);
+        || StateMachine::shard(Slot(0), 16_384).with_initial_members(vec![node]).with_planted(planted);
     let write = |number: u64| {
         let key = bytes::Bytes::from_static(b"k");
         let operation = Operation::new(

@@ -118,7 +118,7 @@ fn a_sandbox_has_only_the_used_keys_unless_a_view_is_needed() {
         (writes(MAX_LOADED_KEYS + 1).as_str(), all + MAX_LOADED_KEYS + 1),
         ("DEL number;DBSIZE", all - 1),
         ("STRLEN plain", all),
-        ("HLEN fading", all),
+        ("HLEN fading", 1),
     ] {
         let mut sandbox = leader.sandbox(Sandbox::for_keys_of);
         leader.run(&mut sandbox, lines);

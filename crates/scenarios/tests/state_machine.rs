@@ -5,7 +5,7 @@
 //! command then passes through the real parser, and is applied or read one tick later. `empty`
 //! applies an empty entry. `due` shows whether a read of the key would need one.
 //! `forms original` gives operations the form that the first releases logged, until
-//! `forms revised`.
+//! `forms revised`. `rules original` continues under the rules of the first releases.
 //! `UPDATE_GOLDENFILES=1 cargo test -p scenarios` rewrites the expected output; review the diff.
 
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use proto::ids::Slot;
 use proto::legacy;
 use proto::limits::SLOT_COUNT;
 use proto::ops::{KeyRead, Read, Step, Write};
-use proto::peer::versions::Versions;
+use proto::peer::versions::{Rules, Versions};
 use proto::request::command::Command as DataCommand;
 use proto::request::outcome::{Certificate, Outcome};
 use proto::values::reply::Reply;
@@ -141,6 +141,10 @@ impl goldenscript::Runner for StateMachine {
         match (argv[0].as_str(), &argv[1..]) {
             ("at", [ms]) => {
                 self.now = self.now.max(Timestamp::from_wall_ms(ms.parse()?));
+                Ok(String::new())
+            }
+            ("rules", [rules]) if rules == "original" => {
+                self.state.set_rules(Rules::Original);
                 Ok(String::new())
             }
             ("forms", [forms]) if forms == "original" || forms == "revised" => {

@@ -7,8 +7,8 @@
 //!
 //! Invariant: after every entry, each part is within its quota, except for the newest reply.
 
-use crate::ShardMachine;
 use crate::origin_filters::{OriginFilters, speaks_for};
+use crate::{ShardMachine, legacy};
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
@@ -75,7 +75,7 @@ impl ShardMachine {
         match self.quota.replace(AppliedQuota { quota, since: at }) {
             None => {
                 self.filters = OriginFilters::new(seed);
-                self.adopt(Rules::Quotas);
+                legacy::rules::adopt(self, Rules::Quotas);
                 self.follow_origins();
             }
             Some(old) if old.quota.filter_bytes < quota.filter_bytes => self.filters.start_over(),
@@ -106,7 +106,7 @@ impl ShardMachine {
 
     /// Call this after the list of origins has changed.
     pub(super) fn follow_origins(&mut self) {
-        if !self.has_legacy_bookkeeping() {
+        if !self.arbitration.has_legacy_bookkeeping() {
             self.filters.follow(&self.origins, self.arbitration.horizon());
             self.arbitration.expired_values.release(&self.filters);
         }
@@ -145,8 +145,8 @@ impl ShardMachine {
             .unwrap_or_default()
     }
 
-    /// Moves the request IDs that have left the dedup table into the origins' filters, and the times
-    /// of dropped replies into the summary.
+    /// Moves the request IDs that have left the dedup table into the origins' filters, and the
+    /// times of dropped replies into the summary.
     #[inline]
     pub(super) fn keep_departed_ids(&mut self) {
         while let Some((id, at)) = self.dedup.ids.take_unreplied() {
@@ -199,7 +199,11 @@ impl ShardMachine {
 #[cfg(debug_assertions)]
 impl ShardMachine {
     pub(super) fn check_bookkeeping(&self) {
-        assert_eq!(self.quota.is_none(), self.has_legacy_bookkeeping(), "the rules do not fit the quota");
+        assert_eq!(
+            self.quota.is_none(),
+            self.arbitration.has_legacy_bookkeeping(),
+            "the rules do not fit the quota"
+        );
         assert_eq!(self.rules(), self.arbitration.rules(), "the tables follow different rules");
         let Some(AppliedQuota { quota, .. }) = self.quota else {
             return assert!(

@@ -96,7 +96,7 @@ impl ShardMachine {
             (None, EntryAction::Return(record)) => Outcome::returned(*record),
             (None, EntryAction::RejectOutOfMemory) => Outcome::Failed(Failure::out_of_memory()),
             (None, EntryAction::RejectDiskFull) => Outcome::Failed(Failure::disk_full()),
-            (None, EntryAction::Upload(step)) if !self.state.has_legacy_value_limit() => {
+            (None, EntryAction::Upload(step)) if !self.state.rules().has_legacy_value_limit() => {
                 let result = self.uploads.step(at, &position, step);
                 result.map_or_else(Outcome::Failed, |()| done(Reply::OK, Timestamp::ZERO, at))
             }
@@ -186,7 +186,10 @@ impl ShardMachine {
                     answered.reply
                 }
             };
-            debug_assert!(!reply.is_abort() || self.state.has_legacy_aborts(), "unforeseen: {reply:?}");
+            debug_assert!(
+                !reply.is_abort() || self.state.rules().has_legacy_aborts(),
+                "unforeseen: {reply:?}"
+            );
             bytes += reply.weight_bytes();
             replies.push(reply);
         }

@@ -4,6 +4,7 @@
 
 use crate::arbitration::{self, Verdict, keys_of};
 use crate::batch::Batches;
+use crate::legacy;
 use crate::rebuilds::Rebuild;
 use crate::{Applied, MetadataMachine, ShardMachine, StateMachine};
 use bytes::Bytes;
@@ -205,7 +206,7 @@ impl ShardMachine {
     /// Does what is particular to an entry's kind.
     #[inline]
     fn execute(&mut self, at: Timestamp, entry: &mut LogEntry) -> Applied {
-        self.mark_legacy_write(entry);
+        legacy::rules::mark_write(self, entry);
         let mut progress = None;
         match entry {
             LogEntry::Write { position, client, action, .. } => {
@@ -240,7 +241,7 @@ impl ShardMachine {
             }
             LogEntry::Evict { victims, .. } => self.evict(at, victims),
             LogEntry::Quota { quota, seed, .. } => self.set_quota(*quota, *seed, at),
-            LogEntry::Rules { version, .. } => self.set_rules(*version),
+            LogEntry::Rules { version, .. } => legacy::rules::apply_entry(self, *version),
             LogEntry::HintOrigins { nodes, .. } => self.set_hint_origins(nodes),
             LogEntry::Empty { .. }
             | LogEntry::Metadata { .. }

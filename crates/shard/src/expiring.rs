@@ -37,7 +37,7 @@ impl ShardMachine {
             // again.
             Some(&LogEntry::Migration { stage, .. })
                 if stage > self.migration
-                    && !self.has_legacy_bookkeeping()
+                    && !self.arbitration.has_legacy_bookkeeping()
                     && self.batches.prepared().is_none() =>
             {
                 self.migration = stage;
@@ -158,7 +158,7 @@ impl ShardMachine {
         self.tally.evicted_keys += evicted.len() as u64;
         arbitration::note_expired(&mut self.arbitration, evicted);
         if let Some(bytes) = victims.max_history_bytes
-            && self.has_legacy_bookkeeping()
+            && self.arbitration.has_legacy_bookkeeping()
         {
             self.arbitration.shrink_histories(bytes);
         }

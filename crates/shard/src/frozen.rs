@@ -11,7 +11,7 @@ use crate::bookkeeping::AppliedQuota;
 use crate::change_history::ChangeHistory;
 use crate::table_sections::Sections;
 use crate::uploads::Uploads;
-use crate::{MetadataMachine, ShardMachine, StateMachine};
+use crate::{MetadataMachine, ShardMachine, StateMachine, tables};
 use bytes::Bytes;
 use instruments::impossible;
 use metadata::state::MetadataState;
@@ -126,7 +126,9 @@ impl StateMachine {
         with_filters: bool,
     ) -> Bytes {
         match self {
-            StateMachine::Shard(shard) => shard.tables(sections, history, staged, uploads, with_filters),
+            StateMachine::Shard(shard) => {
+                tables::encode(shard, sections, history, staged, uploads, with_filters)
+            }
             StateMachine::Metadata(it) => encode(&(it.last, it.state.encode(), &it.rebuilds)),
         }
     }
@@ -135,7 +137,7 @@ impl StateMachine {
     pub fn freeze_without_dedup(&self) -> Frozen {
         let mut frozen = self.freeze();
         if let StateMachine::Shard(shard) = self {
-            frozen.tables = shard.tables_without_dedup();
+            frozen.tables = tables::encode_without_dedup(shard);
         }
         frozen
     }
@@ -205,7 +207,7 @@ impl StateMachine {
             hash.update(&history.summary());
         }
         if let StateMachine::Shard(shard) = self {
-            if !shard.has_legacy_bookkeeping() {
+            if !shard.arbitration.has_legacy_bookkeeping() {
                 let mut summary = Vec::new();
                 shard.filters.summarize(&mut summary);
                 shard.dedup.ids.filter().summarize(&mut summary);

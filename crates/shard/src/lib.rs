@@ -230,7 +230,7 @@ impl StateMachine {
     pub fn shard(first: Slot, count: u16) -> StateMachine {
         let mut shard = ShardMachine::empty(first, count, Rules::Original);
         shard.set_quota(Quota::of_budget(limits::STANDALONE_BUDGET_BYTES), 0, Timestamp::ZERO);
-        shard.adopt(Rules::CURRENT);
+        legacy::rules::adopt(&mut shard, Rules::CURRENT);
         StateMachine::Shard(Box::new(shard))
     }
 

@@ -73,62 +73,54 @@ sections! {
     summary: (Option<&'a Summary>, &'a ExpiredValues) => (Option<Summary>, ExpiredValues),
 }
 
-impl ShardMachine {
-    fn head<'a>(&'a self, dedup: &'a DedupTable) -> impl serde::Serialize + 'a {
-        (self.state.last(), dedup, &self.arbitration, &self.rebuilds)
-    }
+fn head<'a>(shard: &'a ShardMachine, dedup: &'a DedupTable) -> impl serde::Serialize + 'a {
+    (shard.state.last(), dedup, &shard.arbitration, &shard.rebuilds)
+}
 
-    /// Encodes the tables into `sections`, with these optional contents.
-    pub(crate) fn tables(
-        &self,
-        mut sections: Sections<'_>,
-        history: Option<&ChangeHistory>,
-        staged: &[Bytes],
-        uploads: Option<&Uploads>,
-        with_filters: bool,
-    ) -> Bytes {
-        let ShardMachine { dedup, arbitration, filters, .. } = self;
-        let lacks_locks = arbitration.planted.is(Planted::LocksNotInSnapshot);
-        let batches = if lacks_locks { &Batches::default() } else { &self.batches };
-        let no_uploads = Uploads::default();
-        let uploads = uploads.unwrap_or(&no_uploads);
-        let has_quota = !self.has_legacy_bookkeeping();
-        let has_rules = !arbitration.has_legacy_order();
-        let has_parts = !arbitration.has_legacy_marks();
-        let has_summary = !arbitration.has_legacy_summary() && with_filters;
-        sections.push(&self.head(dedup), true);
-        let written = Written {
-            origins: (&self.origins, true),
-            two_phase: (&batches.legacy, !batches.legacy.is_empty()),
-            batches: (batches, !batches.is_unused()),
-            changes: (history, history.is_some()),
-            staged: (staged, !staged.is_empty()),
-            bookkeeping: (
-                (self.quota, dedup.ids.stored_windows(), arbitration.stored_provenance()),
-                has_quota,
-            ),
-            filters: (with_filters.then(|| (filters, dedup.ids.filter())), has_quota),
-            accounts: (
-                history.map(ChangeHistory::accounts).unwrap_or_default(),
-                has_quota && history.is_some(),
-            ),
-            migration: (self.migration, self.migration != Stage::default()),
-            rules: (self.rules().version(), has_rules),
-            hint_filters: (with_filters.then(|| filters.rows_of_hints()), has_rules),
-            strong_writes: (arbitration.stored_strong_writes(), has_rules),
-            parts: (arbitration.stored_parts(), has_parts),
-            uploads: (uploads, !uploads.is_empty()),
-            summary: ((filters.summary(), &arbitration.expired_values), has_summary),
-        };
-        written.encode(sections)
-    }
+/// Encodes the tables into `sections`, with these optional contents.
+pub(crate) fn encode(
+    shard: &ShardMachine,
+    mut sections: Sections<'_>,
+    history: Option<&ChangeHistory>,
+    staged: &[Bytes],
+    uploads: Option<&Uploads>,
+    with_filters: bool,
+) -> Bytes {
+    let ShardMachine { dedup, arbitration, filters, .. } = shard;
+    let lacks_locks = arbitration.planted.is(Planted::LocksNotInSnapshot);
+    let batches = if lacks_locks { &Batches::default() } else { &shard.batches };
+    let no_uploads = Uploads::default();
+    let uploads = uploads.unwrap_or(&no_uploads);
+    let has_quota = !shard.arbitration.has_legacy_bookkeeping();
+    let has_rules = !arbitration.has_legacy_order();
+    let has_parts = !arbitration.has_legacy_marks();
+    let has_summary = !arbitration.has_legacy_summary() && with_filters;
+    sections.push(&head(shard, dedup), true);
+    let written = Written {
+        origins: (&shard.origins, true),
+        two_phase: (&batches.legacy, !batches.legacy.is_empty()),
+        batches: (batches, !batches.is_unused()),
+        changes: (history, history.is_some()),
+        staged: (staged, !staged.is_empty()),
+        bookkeeping: ((shard.quota, dedup.ids.stored_windows(), arbitration.stored_provenance()), has_quota),
+        filters: (with_filters.then(|| (filters, dedup.ids.filter())), has_quota),
+        accounts: (history.map(ChangeHistory::accounts).unwrap_or_default(), has_quota && history.is_some()),
+        migration: (shard.migration, shard.migration != Stage::default()),
+        rules: (shard.rules().version(), has_rules),
+        hint_filters: (with_filters.then(|| filters.rows_of_hints()), has_rules),
+        strong_writes: (arbitration.stored_strong_writes(), has_rules),
+        parts: (arbitration.stored_parts(), has_parts),
+        uploads: (uploads, !uploads.is_empty()),
+        summary: ((filters.summary(), &arbitration.expired_values), has_summary),
+    };
+    written.encode(sections)
+}
 
-    /// The planted bug: tables without the dedup table.
-    pub(crate) fn tables_without_dedup(&self) -> Bytes {
-        let mut sections = Sections::default();
-        sections.push(&(self.head(&DedupTable::default()), &self.origins), true);
-        sections.finish()
-    }
+/// The planted bug: tables without the dedup table.
+pub(crate) fn encode_without_dedup(shard: &ShardMachine) -> Bytes {
+    let mut sections = Sections::default();
+    sections.push(&(head(shard, &DedupTable::default()), &shard.origins), true);
+    sections.finish()
 }
 
 impl StateMachine {

@@ -12,7 +12,7 @@ use storage::state::ShardState;
 
 /// Whether a transaction may be rejected whole when it is applied to this state.
 pub fn may_be_rejected(state: &ShardState, steps: &[Step]) -> bool {
-    !state.has_legacy_aborts() && aborts::may_abort(state, steps)
+    !state.rules().has_legacy_aborts() && aborts::may_abort(state, steps)
 }
 
 /// The error of the first limit that these steps would exceed.

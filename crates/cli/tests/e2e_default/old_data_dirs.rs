@@ -115,8 +115,8 @@ const KEPT_BY_FIVE_NODES: &[(&str, &str)] = &[
     ("AUTH shop swordfish\nGET log:string", "value+edited"),
 ];
 
-/// Release c26d711, with five nodes and many conflicts that the next release would not have. Node 5 was
-/// the isolated one. `tests/upgrade/record_conflicts.py` wrote it and describes it.
+/// Release c26d711, with five nodes and many conflicts that the next release would not have. Node 5
+/// was the isolated one. `tests/upgrade/record_conflicts.py` wrote it and describes it.
 const CONFLICTS: Stored =
     Stored { archive: "conflicts-c26d711.tar.gz", subnet: "127.77.9", resp_port: 22001 };
 

@@ -94,7 +94,7 @@ fn edit(
 ) -> Result<Reply, Reply> {
     string(state, key)?;
     // The last field of a BITFIELD may begin within the limit and end beyond it.
-    if bits.div_ceil(8) > max_len(state) + if state.has_legacy_values() { 8 } else { 0 } {
+    if bits.div_ceil(8) > max_len(state) + if state.rules().has_legacy_values() { 8 } else { 0 } {
         return Err(Reply::error("ERR bit offset is not an integer or out of range"));
     }
     Ok(state.edit_string(key, bits.div_ceil(8) as usize, SETBIT, change))
@@ -197,7 +197,7 @@ fn combine(
 ) -> Result<Reply, Reply> {
     let ts = state.ts();
     let sources = keys.iter().map(|key| string(state, key)).collect::<Result<Vec<_>, _>>()?;
-    let result = combining::combine(operation, &sources, state.has_legacy_values());
+    let result = combining::combine(operation, &sources, state.rules().has_legacy_values());
     let len = result.view().len();
     if len == 0 {
         state.remove(to, Event::DEL);

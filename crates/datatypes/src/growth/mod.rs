@@ -174,7 +174,8 @@ fn estimate<'a>(state: &ShardState, write: &'a Write, measure: impl Fn(&Bytes) -
         Addition::Elements(elements) => Growth::Arguments(arguments(elements)),
         Addition::Appended => {
             let text = single_key(write).map_or(TextRef::EMPTY, |key| content_of(state, key));
-            let is_long = !state.has_legacy_values() && text.len() + write.weight_bytes() > CHUNK_BYTES;
+            let is_long =
+                !state.rules().has_legacy_values() && text.len() + write.weight_bytes() > CHUNK_BYTES;
             let chunks = if is_long { TextEditor::growth_bytes(text, 1, 0) } else { 0 };
             Growth::Arguments(arguments(1) + chunks)
         }
@@ -202,7 +203,7 @@ impl Size<'_> {
         match *self {
             Size::Bytes(bytes) => bytes,
             Size::Edited { end, .. }
-                if state.has_legacy_values()
+                if state.rules().has_legacy_values()
                     || end <= CHUNK_BYTES as u64 && held(to) <= CHUNK_BYTES as u64 =>
             {
                 with_size_class(end.min(max_len(state)))

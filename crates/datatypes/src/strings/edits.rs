@@ -12,7 +12,7 @@ const APPEND: Event = Event::string("append");
 
 /// The longest string that an edit may leave in this state.
 pub(crate) fn max_len(state: &ShardState) -> u64 {
-    if state.has_legacy_values() { MAX_VALUE_BYTES as u64 } else { MAX_STRING_BYTES as u64 }
+    if state.rules().has_legacy_values() { MAX_VALUE_BYTES as u64 } else { MAX_STRING_BYTES as u64 }
 }
 
 pub(super) fn append(state: &mut Writer<'_>, key: &[u8], value: &Bytes) -> Reply {

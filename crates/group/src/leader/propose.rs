@@ -8,7 +8,7 @@ use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::peer::quota::first_quota;
 use proto::request::key_events::KeyEvents;
-use shard::ShardMachine;
+
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -49,11 +49,15 @@ impl Group {
             self.queue_outcome(ctx.facts.now.mono, self.has_waiters());
         }
         // Another node may learn of the protocol first. Its writes must not precede the rules.
-        let is_new = self.machine.as_shard().is_some_and(ShardMachine::has_legacy_bookkeeping);
-        if is_new && ctx.facts.routing.awaits_protocol() && self.leader_state.has_client_write() {
+        let protocol = ctx.facts.routing.protocol();
+        let awaits_protocol = ctx.facts.routing.awaits_protocol();
+        let lacks_rules = self.machine.as_shard().is_some_and(|shard| shard.rules().version() < protocol);
+        if lacks_rules && awaits_protocol && self.leader_state.has_client_write() {
             return;
         }
-        if is_new && !ctx.facts.routing.awaits_protocol() {
+        if !awaits_protocol
+            && self.machine.as_shard().is_some_and(|it| it.arbitration().has_legacy_bookkeeping())
+        {
             let quota = first_quota(
                 budget_bytes(&ctx.facts.config, ctx.memory.limit_bytes()),
                 ctx.facts.routing.map().shards.len(),
@@ -61,10 +65,8 @@ impl Group {
             let seed = xxh3_64_with_seed(&self.id.0.to_le_bytes(), ctx.facts.config.seed);
             self.leader_state.propose_quota(Timestamp::ZERO, quota, seed);
         }
-        if self.machine.as_shard().is_some_and(|shard| shard.rules().version() < ctx.facts.routing.protocol())
-            && !ctx.facts.routing.awaits_protocol()
-        {
-            self.leader_state.propose_rules(ctx.facts.routing.protocol());
+        if lacks_rules && !awaits_protocol {
+            self.leader_state.propose_rules(protocol);
         }
         self.spread_expiry(ctx);
         // The first proposal may wait for the memory that a later eviction frees.

@@ -13,6 +13,7 @@ use crate::limits::MAX_LOADED_KEYS;
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
+use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::ops::Step;
 use std::collections::BTreeMap;
 use storage::state::{CHUNK_BYTES, ItemRef, ShardState};
@@ -65,7 +66,7 @@ impl Sandbox {
         let has_due_fields = item.and_then(ItemRef::changes_at_ms).is_some_and(|ms| ms <= expired_by_ms);
         // Which due fields an entry leaves visible in one hash depends on the others.
         let needs_view =
-            has_due_fields && shard.has_legacy_field_expiry() || item.is_some_and(is_costly_to_copy);
+            has_due_fields && shard.rules().has_legacy_field_expiry() || item.is_some_and(is_costly_to_copy);
         if loaded.len() == MAX_LOADED_KEYS || needs_view {
             return false;
         }
@@ -75,6 +76,10 @@ impl Sandbox {
         loaded.insert(key.clone(), access);
         if let Some(item) = item {
             self.state.put_with_past(key, item.to_item());
+        }
+        if has_due_fields {
+            // A view of the shard removes as many, and hidden fields count for MEMORY USAGE.
+            self.state.sweep_fields(MAX_FIELDS_EXPIRED_AT_ONCE);
         }
         true
     }

@@ -177,7 +177,7 @@ impl Sources {
 fn propose_recordings(group: &mut Group, mut scopes: Vec<Scope>, history_bytes: u64) {
     scopes.sort_unstable();
     scopes.dedup();
-    let is_legacy = group.shard().is_none_or(ShardMachine::has_legacy_bookkeeping);
+    let is_legacy = group.shard().is_none_or(|it| it.arbitration().has_legacy_bookkeeping());
     for together in scopes.chunks(if is_legacy { 1 } else { SCOPES_PER_ENTRY }) {
         group.leader_state.propose_recording(match together {
             [scope] => Proposal::RecordChanges(Some(scope.clone()), history_bytes),

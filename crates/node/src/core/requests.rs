@@ -87,8 +87,8 @@ impl Core {
             return Ok(());
         }
         // The leader is about to propose the rules that the cluster's protocol has.
-        let lacks_rules =
-            matches!(forward.action, EntryAction::Upload(_)) && shard.state().has_legacy_value_limit();
+        let lacks_rules = matches!(forward.action, EntryAction::Upload(_))
+            && shard.state().rules().has_legacy_value_limit();
         if is_outdated || lacks_rules {
             return Err(RejectReason::Busy);
         }

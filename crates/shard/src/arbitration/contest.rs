@@ -162,8 +162,8 @@ impl Contest<'_> {
         self.forgotten_whole().or_else(of_database)
     }
 
-    /// Why a write other than a legacy hint loses to a write of the whole key that the shard no longer has
-    /// a history of. The flushes of databases do not count.
+    /// Why a write other than a legacy hint loses to a write of the whole key that the shard no
+    /// longer has a history of. The flushes of databases do not count.
     fn forgotten_whole(&self) -> Option<SupersedeReason> {
         self.below_floor().or_else(|| self.compacted_rival(Trace::Whole, self.operation.time))
     }

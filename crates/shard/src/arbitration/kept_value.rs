@@ -195,10 +195,12 @@ impl KeptValue {
         let mut arbitration = Arbitration {
             gc_floor: self.gc_floor,
             compacted: self.horizon,
+            rules,
+            mixed_since: self.rules.1,
             commit_times: self.commit_times.clone(),
             ..Arbitration::default()
         };
-        (arbitration.rules, arbitration.mixed_since) = (rules, self.rules.1);
+
         arbitration.keys.put(key, std::mem::take(&mut self.history));
         let no_filters = OriginFilters::default();
         let filters = shard.map_or(&no_filters, |shard| &shard.filters);

@@ -282,8 +282,8 @@ impl Arbitration {
         self.gc_floor.max(self.compacted)
     }
 
-    /// The oldest state that a new write may have seen. Compaction limits it only if a write follows
-    /// nothing but what it has seen.
+    /// The oldest state that a new write may have seen. Compaction limits it only if a write
+    /// follows nothing but what it has seen.
     pub(super) fn oldest_readable(&self) -> Timestamp {
         if self.has_legacy_order() { self.horizon() } else { self.gc_floor }
     }

@@ -199,7 +199,7 @@ impl<'a> Resolver<'a> {
         let strong = strong.max(deleted.min(self.arbitration.gc_floor));
         let is_modified = self.report.has_changes()
             || !matches!(self.place, Context::Log(_))
-            || self.state.has_legacy_versions()
+            || self.state.rules().has_legacy_versions()
             || self.is_stored
             || self.state.get(self.key).is_some();
         let new = || KeyHistory::new(strong).with_unknown_past(is_partial, forgotten);
@@ -229,7 +229,7 @@ impl<'a> Resolver<'a> {
         }
         let folded = self.arbitration.strip(&mut dots);
         self.arbitration.kept.join(&dots);
-        let has_provenance = !self.state.has_legacy_versions();
+        let has_provenance = !self.state.rules().has_legacy_versions();
         self.update_history(|history, at| {
             if has_provenance {
                 history.weak_writes().note(operation.dot, at, removes);

@@ -30,8 +30,8 @@ use storage::state::decode_logged_item;
 pub(super) enum Attempt {
     /// It is the first attempt, or it has no ID.
     First,
-    /// Only under legacy rules: the table cannot store its ID. The origin has already acknowledged the
-    /// write, so it is applied anyway.
+    /// Only under legacy rules: the table cannot store its ID. The origin has already acknowledged
+    /// the write, so it is applied anyway.
     Untracked,
     /// Another attempt came first.
     Duplicate,
@@ -62,8 +62,8 @@ pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt
         IdState::Replied(_) | IdState::Applied => Attempt::Duplicate,
         IdState::Reused if shard.arbitration.planted.is(Planted::ReusedIdTakenForRetry) => Attempt::Duplicate,
         IdState::Reused => Attempt::Reused,
-        IdState::New if shard.has_legacy_bookkeeping() => Attempt::First,
-        _ if shard.has_legacy_bookkeeping() => Attempt::Untracked,
+        IdState::New if shard.arbitration.has_legacy_bookkeeping() => Attempt::First,
+        _ if shard.arbitration.has_legacy_bookkeeping() => Attempt::Untracked,
         state => {
             let may_be_used = shard.filters.may_be_used(operation, id).unwrap_or(state != IdState::New);
             if !may_be_used {

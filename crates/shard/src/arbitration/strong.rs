@@ -94,7 +94,9 @@ impl StrongWrite<'_> {
     /// Applies FLUSHDB or FLUSHALL.
     fn flush(&mut self) -> (Applied, Dots) {
         match *self.write {
-            Write::Key(KeyWrite::FlushDatabase { database }) if !self.arbitration.has_legacy_histories() => {
+            Write::Key(KeyWrite::FlushDatabase { database })
+                if !self.arbitration.has_legacy_bookkeeping() =>
+            {
                 self.flush_database(database)
             }
             Write::Key(KeyWrite::LegacyFlushDatabase { database } | KeyWrite::FlushDatabase { database }) => {
@@ -129,7 +131,7 @@ impl StrongWrite<'_> {
     /// Whether a write that changed nothing counts as a write. It does if it succeeded and its
     /// reply asserts presence or absence.
     pub(super) fn counts_as_write(&self, key: &[u8], applied: &Applied) -> bool {
-        let may_be_restored = || !self.arbitration.has_legacy_histories() && self.state.get(key).is_none();
+        let may_be_restored = || !self.arbitration.has_legacy_bookkeeping() && self.state.get(key).is_none();
         !applied.reply.is_error()
             && match footprint(self.write).asserts {
                 Assertion::Nothing => false,

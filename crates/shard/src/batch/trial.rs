@@ -193,7 +193,7 @@ impl ShardMachine {
     ) -> Result<(), Reply> {
         let batch_bytes = Limit::TransactionReply.of(MAX_BATCH_REPLY_BYTES);
         let most_bytes = MAX_VOTE_REPLY_BYTES.min(batch_bytes / fraction.sub_batches());
-        let is_exact = !self.state.has_legacy_aborts();
+        let is_exact = !self.state.rules().has_legacy_aborts();
         let mut trial = Trial::new(self, prepared);
         let mut bytes = 0;
         for effect in &prepared.sub_batch.effects {

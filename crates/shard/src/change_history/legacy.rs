@@ -33,8 +33,8 @@ impl ChangeHistory {
         if self.is_legacy() { Before::capture(state, write, |key| self.records(key)) } else { Vec::new() }
     }
 
-    /// [`events`] finds a write by its key's version, which may be the batch's time already. So this
-    /// gives such keys an earlier version in the batch's trial.
+    /// [`events`] finds a write by its key's version, which may be the batch's time already. So
+    /// this gives such keys an earlier version in the batch's trial.
     pub(super) fn prepare_legacy_trial(&self, scratch: &mut ShardState, prepared: &PreparedSubBatch) {
         if !self.is_legacy() {
             return;

@@ -1,9 +1,9 @@
 //! A shard's recent changes under the watched scopes. It is replicated state, except for its
 //! `watch_backlog`; `recording` fills it.
 //!
-//! Each change is charged to the *account* of the narrowest scope of its key, and the scope with the
-//! most bytes loses its oldest. Scopes may take half of the size. A snapshot stores the accounts in
-//! a section of their own.
+//! Each change is charged to the *account* of the narrowest scope of its key, and the scope with
+//! the most bytes loses its oldest. Scopes may take half of the size. A snapshot stores the
+//! accounts in a section of their own.
 //!
 //! Invariants: changes are ordered by commit time, and then as they were applied. For each recorded
 //! scope, the history has every change after its `complete_after`, and with the backlog every

@@ -9,6 +9,6 @@
 //! name, because those need their private state.
 
 pub(crate) mod changes;
-mod rules;
+pub(crate) mod rules;
 pub(crate) mod transaction_replies;
 pub(crate) mod two_phase;

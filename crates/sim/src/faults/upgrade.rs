@@ -60,11 +60,13 @@ impl World {
         if self.now() < self.upgrade_begins() { Versions::OURS.oldest } else { Versions::OURS.newest }
     }
 
-    /// In a cluster that has begun with the newest protocol, no write may meet earlier rules. Call it
-    /// after the coverage has taken the marks.
+    /// No write may meet earlier rules, unless the cluster has used the previous protocol. It does
+    /// so before an upgrade, or while it has never heard an initial member. Call this after the
+    /// coverage has taken the marks.
     pub(crate) fn check_rules(&self) -> Result<(), Failure> {
-        let (_, count) = self.coverage.of(Family::Branches)[Mark::LegacyWrite as usize];
-        if self.params.protocol == Protocol::Newest && count > 0 {
+        let marks = self.coverage.of(Family::Branches);
+        let (_, count) = marks[Mark::LegacyWrite as usize];
+        if count > 0 && marks[Mark::LegacyRules as usize].1 == 0 {
             let explanation = format!("writes met the rules of an earlier protocol {count} times");
             return Err(Failure::safety("a new cluster follows only today's rules", explanation));
         }

@@ -85,7 +85,7 @@ impl ShardState {
 
     /// Like [`ShardState::overlay`], without the items and fields that expire by this time.
     pub fn overlay_at(&self, at: Timestamp) -> ShardState {
-        let mut copy = if self.has_legacy_field_expiry() {
+        let mut copy = if self.rules.has_legacy_field_expiry() {
             self.overlay()
         } else {
             self.overlay_with(self.field_expiries.up_to(self.expired_by_ms(at.max(self.last))))
@@ -99,7 +99,7 @@ impl ShardState {
         }
         let limit = MAX_FIELDS_EXPIRED_AT_ONCE;
         copy.remove_fields(&self.field_expiries.due_by(self.expired_by_ms(at), limit), at, limit);
-        if !self.has_legacy_field_expiry() {
+        if !self.rules.has_legacy_field_expiry() {
             // This hides the other fields.
             copy.advance(at.max(self.last));
         }

@@ -53,7 +53,7 @@ impl ShardState {
     /// The fields with an expiry up to this millisecond are hidden.
     #[inline]
     pub fn hides_fields_by_ms(&self) -> u64 {
-        if self.has_legacy_field_expiry() { 0 } else { self.expired_by_ms(self.last) }
+        if self.rules.has_legacy_field_expiry() { 0 } else { self.expired_by_ms(self.last) }
     }
 
     /// Whether a key's stored hash has hidden fields.
@@ -83,7 +83,7 @@ impl ShardState {
 
     /// How many fields a copy removes at once. Where the others are hidden, it need not remove all.
     pub(super) fn copy_sweep_limit(&self) -> usize {
-        if self.has_legacy_field_expiry() { usize::MAX } else { MAX_FIELDS_EXPIRED_AT_ONCE }
+        if self.rules.has_legacy_field_expiry() { usize::MAX } else { MAX_FIELDS_EXPIRED_AT_ONCE }
     }
 
     /// Removes up to `limit` expired fields. Returns the affected hashes, each with its previous

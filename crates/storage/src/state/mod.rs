@@ -51,7 +51,7 @@ mod item_pages;
 mod item_tests;
 mod item_times;
 mod lazy_free;
-mod legacy;
+
 mod list;
 mod list_leaf;
 mod listing;
@@ -256,7 +256,7 @@ impl ShardState {
 
     #[inline]
     fn birth(&self, at: Timestamp) -> Past {
-        if self.has_legacy_versions() { Past::NONE } else { self.births.at(at) }
+        if self.rules.has_legacy_versions() { Past::NONE } else { self.births.at(at) }
     }
 
     /// An empty state at this time, for copies of keys of any slots. It is cheap to create, and
@@ -471,7 +471,7 @@ impl ShardState {
         at: Timestamp,
         expires_at_ms: Option<u64>,
     ) {
-        if value.len() <= proto::limits::MAX_VALUE_BYTES || self.has_legacy_value_limit() {
+        if value.len() <= proto::limits::MAX_VALUE_BYTES || self.rules.has_legacy_value_limit() {
             return self.put_string(key, value, at, expires_at_ms);
         }
         let large = Value::String(Text::adopt(value));
@@ -501,9 +501,10 @@ impl ShardState {
         expires_at_ms: Option<u64>,
         kept: Kept,
     ) {
-        let is_long = !self.has_legacy_values() && value.len() > CHUNK_BYTES;
-        let long = is_long
-            .then(|| if self.has_legacy_value_limit() { Text::long(value) } else { Text::large(value) });
+        let is_long = !self.rules.has_legacy_values() && value.len() > CHUNK_BYTES;
+        let long = is_long.then(|| {
+            if self.rules.has_legacy_value_limit() { Text::long(value) } else { Text::large(value) }
+        });
         let long = long.map(Value::String);
         let value = long.as_ref().map_or(ValueRef::string(value), ValueRef::from);
         self.store(key, ItemRef::new(value, at, expires_at_ms, past), kept);
@@ -517,7 +518,7 @@ impl ShardState {
         let slot = slot_of(key);
         let expired_by_ms = self.expired_by_ms(self.last);
         let index = self.index(slot);
-        let keeps_birth = !self.has_legacy_versions();
+        let keeps_birth = !self.rules.has_legacy_versions();
         let content = Arc::make_mut(&mut self.slots[index]);
         self.sizes -= content.sizes();
         let old = content.replace(key, &mut item, |old, new| {
@@ -706,7 +707,7 @@ impl ShardState {
 /// Makes a written string long, if the state has long strings.
 #[inline]
 fn lengthen(value: &mut Value, rules: Rules) {
-    if !legacy::has_legacy_values(rules)
+    if !rules.has_legacy_values()
         && let Value::String(text) = value
     {
         text.lengthen();

@@ -29,7 +29,8 @@ fn keys_expire_exactly_at_their_expiry() {
     state.advance(at(100));
     let key = b"a".to_vec();
     let item = state.stored(b"a").map(ItemRef::to_item);
-    let expired = Expired { key, version: at(1), at: at(100), past: Past::NONE, had_expiry: true, item };
+    let expired =
+        Expired { key, version: at(1), at: at(100), past: Past::born_at(1), had_expiry: true, item };
     assert_eq!(state.sweep(9), [expired]);
     assert!(state.get(b"a").is_none() && state.get(b"b").is_some());
     assert_eq!(state.version_of(b"a"), at(100));
@@ -86,8 +87,13 @@ fn a_frozen_slot_does_not_change_under_its_reader() {
     let frozen = state.freeze();
     state.put(b"a", Item::string(b"new", at(2)));
     let (_, slot) = &frozen[usize::from(slot_of(b"a").0)];
-    assert_eq!(slot.get(b"a"), Some(Item::string(b"old", at(1)).view()));
-    assert_eq!(state.get(b"a"), Some(Item::string(b"new", at(2)).view()));
+    let born = |text: &[u8], ms| {
+        let mut item = Item::string(text, at(ms));
+        item.past = Past::born_at(ms);
+        item
+    };
+    assert_eq!(slot.get(b"a"), Some(born(b"old", 1).view()));
+    assert_eq!(state.get(b"a"), Some(born(b"new", 2).view()));
     drop(frozen);
     let before = Arc::as_ptr(&state.slots[usize::from(slot_of(b"a").0)]);
     state.put(b"a", Item::string(b"newer", at(3)));
@@ -253,7 +259,7 @@ fn edit_in_place_equals_put() {
     assert_eq!(answer, Some(true));
     let mut smaller = set(0..1000);
     Set::of_mut(&mut smaller).expect("a set").remove(&7u32.to_le_bytes());
-    put.put(b"k", Item::new(smaller, at(2), Some(900)));
+    put.put_changed(b"k", Item::new(smaller, at(2), Some(900)));
     assert_eq!((edited.slot_digests(), edited.bytes()), (put.slot_digests(), put.bytes()));
     assert_eq!(edited.get(b"k"), put.get(b"k"));
     let kept: Vec<_> = frozen.iter().map(|(slot, content)| (*slot, content.digest())).collect();

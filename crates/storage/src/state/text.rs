@@ -1,7 +1,7 @@
 //! The content of a string value, in one of three forms.
 //!
 //! * A *plain* string is one byte string, and its digest is the hash of all of it. Strings of up to
-//!   1 KiB are plain, and so are all of a state with legacy values (`legacy`).
+//!   1 KiB are plain, and so are all of a state with legacy values.
 //! * A *long* string has the digest of `chunks`, and may have up to 512 MiB. It is *flat* if it was
 //!   written whole and has few zeros, so that replies can share it. Otherwise it is *chunked*, so
 //!   that an edit costs the same at any size.

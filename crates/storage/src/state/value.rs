@@ -215,7 +215,7 @@ pub trait Collection: Clone + Default {
     fn into_value(self) -> Value;
 
     /// An empty collection for a new key. `is_legacy` is
-    /// [`ShardState::has_legacy_values`](super::ShardState::has_legacy_values).
+    /// [`Rules::has_legacy_values`](proto::peer::versions::Rules::has_legacy_values).
     fn created(is_legacy: bool) -> Self;
 }
 

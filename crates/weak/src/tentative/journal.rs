@@ -393,7 +393,8 @@ mod tests {
         let predecessor = number - 1;
         JournalEntry::Operation(
             SHARD,
-            Operation { seen, dep_hlc, ..Operation::new(dot, predecessor, time, write) },
+            Operation { seen, dep_hlc, ..Operation::new(dot, predecessor, time, write) }
+                .into_legacy(proto::peer::versions::Rules::Original),
         )
     }
 

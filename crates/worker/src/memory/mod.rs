@@ -686,7 +686,7 @@ impl GroupGrowth {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::ops::{KeyWrite, SetWrite, StringWrite};
+    use proto::ops::{KeyWrite, SetWrite};
     use storage::state::Item;
 
     const GROUP: GroupId = GroupId(1);
@@ -695,12 +695,6 @@ mod tests {
 
     fn key(name: &'static str) -> Bytes {
         Bytes::from_static(name.as_bytes())
-    }
-
-    fn far(name: &'static str) -> Write {
-        let offset = MIB - 1;
-        let value = Bytes::from_static(b"x");
-        Write::String(StringWrite::SetRange { key: key(name), offset, value })
     }
 
     fn copy(from: &'static str, to: &'static str) -> Write {
@@ -724,7 +718,7 @@ mod tests {
         let mut growing = GroupGrowth::default();
         growing.count(state.allocated_bytes(), &mut memory);
         let names = ["b", "c", "d", "e", "f"];
-        let rooms = names.map(|name| growing.room_for(GROUP, &state, [&far(name)], &mut memory));
+        let rooms = names.map(|name| growing.room_for(GROUP, &state, [&copy("a", name)], &mut memory));
         // The margin is 4 MiB, and this much may be in flight at once.
         assert_eq!(rooms, [Room::Available, Room::Available, Room::Available, Room::Unknown, Room::Unknown]);
         growing.proposed(LogIndex(9));
@@ -732,7 +726,7 @@ mod tests {
         assert_eq!((memory.next_turn(), memory.next_turn()), (None, None));
         growing.applied(Some(LogIndex(9)), &mut memory);
         assert_eq!((memory.next_turn(), memory.next_turn()), (Some(GROUP), None));
-        assert_eq!(growing.room_for(GROUP, &state, [&far("e")], &mut memory), Room::Available);
+        assert_eq!(growing.room_for(GROUP, &state, [&copy("a", "e")], &mut memory), Room::Available);
         growing.applied(None, &mut memory);
         assert_eq!((memory.in_flight_bytes, growing.argument_bytes), (0, 0));
     }

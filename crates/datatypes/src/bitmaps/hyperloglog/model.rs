@@ -138,13 +138,13 @@ impl HyperLogLog {
     }
 }
 
-pub(super) fn string<'a>(state: &'a ShardState, key: &[u8]) -> Result<&'a [u8], Reply> {
-    crate::bitmaps::string(state, key).map(|text| text.as_slice().expect("no sketch was edited"))
+pub(super) fn string(state: &ShardState, key: &[u8]) -> Result<Vec<u8>, Reply> {
+    crate::bitmaps::string(state, key).map(|text| text.slice(0..text.len()).into_owned())
 }
 
 fn sketch(state: &ShardState, key: &[u8]) -> Result<Option<HyperLogLog>, Reply> {
     let bytes = string(state, key)?;
-    state.get(key).map(|_| HyperLogLog::decode(bytes)).transpose()
+    state.get(key).map(|_| HyperLogLog::decode(&bytes)).transpose()
 }
 
 pub(super) fn add(state: &mut Writer<'_>, key: &[u8], elements: &[Bytes]) -> Result<Reply, Reply> {

@@ -23,6 +23,13 @@ pub(super) struct Supersession {
 }
 
 impl Contest<'_> {
+    /// A hint of protocol 14 or earlier is *blind*: it follows nothing, and no promise has waited
+    /// for it. So it loses to anything that may have been forgotten.
+    #[inline]
+    pub(in crate::arbitration) fn is_legacy_hint(&self) -> bool {
+        self.operation.dot.origin.is_hints() && self.operation.has_legacy_order()
+    }
+
     /// The newer write that this one beats by following its retry. It must stay on record, so that
     /// whatever would have lost to it does not win now.
     pub(super) fn overtaken_attempt(&self) -> Option<Winner> {

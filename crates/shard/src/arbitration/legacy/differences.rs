@@ -1,7 +1,7 @@
 //! Where the earlier rules of a shard differ from today's, in the order in which they ended.
 
 use crate::arbitration::Arbitration;
-use crate::arbitration::contest::Contest;
+
 use crate::arbitration::overlay::OverlayWrite;
 use crate::{Committed, ShardMachine};
 use instruments::marks::{Mark, reached};
@@ -26,12 +26,12 @@ impl Arbitration {
     /// Whether the shard cannot resolve this write yet, because the write has a later form than the
     /// shard's rules. It could not store what that form needs.
     pub(in crate::arbitration) fn is_legacy_for(&self, operation: &Operation) -> bool {
-        self.has_legacy_histories() && !operation.has_legacy_lifetime()
+        self.has_legacy_bookkeeping() && !operation.has_legacy_lifetime()
             || self.has_legacy_marks() && !operation.is_legacy()
     }
 
-    /// Gives a copy of a key today's rules, if its shard cannot resolve this write yet. The log will
-    /// have brought them in by the time it does.
+    /// Gives a copy of a key today's rules, if its shard cannot resolve this write yet. The log
+    /// will have brought them in by the time it does.
     #[inline]
     pub(in crate::arbitration) fn pass_legacy_rules(
         &mut self,
@@ -54,11 +54,13 @@ impl Arbitration {
         }
     }
 
-    /// Up to protocol 13, a history had no provenance, a shard did not record when a database was
+    /// Up to protocol 13, a shard had no quota, and so no filters. Fixed limits bounded its
+    /// histories, request IDs and watched scopes, and it could not hold expiry for a migration. A
+    /// history had no provenance, a shard did not record when a database was
     /// flushed, and no expired value could be restored. So the removal of an absent key did not
     /// count as a write.
     #[inline]
-    pub(in crate::arbitration) fn has_legacy_histories(&self) -> bool {
+    pub fn has_legacy_bookkeeping(&self) -> bool {
         self.rules < Rules::Quotas
     }
 
@@ -77,10 +79,10 @@ impl Arbitration {
         self.rules < Rules::Parts
     }
 
-    /// Up to protocol 16, a compacted history left hashes without times or parts (`traces`). A write
-    /// of the whole value lost to any of them, and a write of a compacted key was compared with
-    /// every element. What a hash had spared, or made a write inherit, was not recorded. The time at
-    /// which a key got its expiry was forgotten if only the item had it.
+    /// Up to protocol 16, a compacted history left hashes without times or parts (`traces`). A
+    /// write of the whole value lost to any of them, and a write of a compacted key was compared
+    /// with every element. What a hash had spared, or made a write inherit, was not recorded. The
+    /// time at which a key got its expiry was forgotten if only the item had it.
     #[inline]
     pub(crate) fn has_legacy_summary(&self) -> bool {
         self.rules < Rules::ExactReplies
@@ -93,8 +95,8 @@ impl Arbitration {
         self.rules < Rules::ExactReplies
     }
 
-    /// Up to protocol 16, a moved write did not hold the expiry for its renewal, and an origin's own
-    /// claim could be its rival. A write started afresh also after its own origin's deletion.
+    /// Up to protocol 16, a moved write did not hold the expiry for its renewal, and an origin's
+    /// own claim could be its rival. A write started afresh also after its own origin's deletion.
     #[inline]
     pub(in crate::arbitration) fn has_legacy_lifetimes(&self) -> bool {
         self.rules < Rules::ExactReplies
@@ -128,14 +130,5 @@ pub(in crate::arbitration) fn rules_of_copy(
         of_replica
     } else {
         Rules::CURRENT
-    }
-}
-
-impl Contest<'_> {
-    /// A hint of protocol 14 or earlier is *blind*: it follows nothing, and no promise has waited
-    /// for it. So it loses to anything that may have been forgotten.
-    #[inline]
-    pub(in crate::arbitration) fn is_legacy_hint(&self) -> bool {
-        self.operation.dot.origin.is_hints() && self.operation.has_legacy_order()
     }
 }

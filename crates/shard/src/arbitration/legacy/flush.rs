@@ -13,7 +13,7 @@ impl StrongWrite<'_> {
     /// deleted key leaves a tombstone. If it has none and no quota, this is a FLUSHALL.
     pub(in crate::arbitration) fn flush_database_as_legacy(&mut self, database: Database) -> (Applied, Dots) {
         let at = self.at;
-        let has_quota = !self.arbitration.has_legacy_histories();
+        let has_quota = !self.arbitration.has_legacy_bookkeeping();
         let is_alone = self.state.len_in(database) == self.state.len();
         // A flush has no events, however it deletes its keys.
         let unreported = &mut Report::new(false);

@@ -33,7 +33,7 @@ impl StrongWrite<'_> {
         let result = match self.write {
             Write::Key(KeyWrite::ExpireAfter { key, .. } | KeyWrite::ExpireAt { key, .. })
             | Write::String(StringWrite::GetEx { key, .. })
-                if !self.arbitration.has_legacy_histories() && is_permanent(self.state, key) =>
+                if !self.arbitration.has_legacy_bookkeeping() && is_permanent(self.state, key) =>
             {
                 let result = self.apply_to_keys();
                 if !is_permanent(self.state, key) {
@@ -132,7 +132,7 @@ impl StrongWrite<'_> {
                     .unwrap_or_default();
                 let mut tombstone = mark();
                 tombstone.provenance.timed = timed;
-                if !was_there && !self.arbitration.has_legacy_histories() {
+                if !was_there && !self.arbitration.has_legacy_bookkeeping() {
                     tombstone.resolved_at = modified_at;
                     tombstone.advance(at, false);
                 }
@@ -169,7 +169,7 @@ impl StrongWrite<'_> {
 
     /// Records a write that changed nothing and counts as a write.
     fn note_assertion(&mut self, key: &Bytes) {
-        self.note_write(key, self.arbitration.has_legacy_histories() || self.state.get(key).is_some());
+        self.note_write(key, self.arbitration.has_legacy_bookkeeping() || self.state.get(key).is_some());
         self.state.note_absence(key, self.at);
     }
 

@@ -17,7 +17,7 @@ pub(super) fn exceeds_limit(
     let edits_document = contest.operation.writes().any(|write| matches!(write, Write::Json(_)));
     let is_transaction = contest.operation.writes().nth(1).is_some();
     edits_document
-        && !contest.state.has_legacy_aborts()
+        && !contest.state.rules().has_legacy_aborts()
         && (is_transaction && aborts(contest, start, contest.operation.writes())
             || trial.is_some_and(|trial| aborts(contest, start, trial.commands.iter())))
 }

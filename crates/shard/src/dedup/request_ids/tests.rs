@@ -32,6 +32,7 @@ fn write(table: &mut RequestIds, id: &ClientRequestId, bytes: usize, at_ms: u64)
         table.shrink_filter();
     }
     table.departed.clear();
+    table.unreplied.clear();
     is_new
 }
 

@@ -1,0 +1,3 @@
+//! The rules for entries that only earlier releases wrote.
+
+mod hints;
