@@ -97,12 +97,14 @@ impl Contest<'_> {
             && !self.arbitration.planted.is(Planted::DeletedLifetimeInherited)
     }
 
-    /// Whether others may have written the key after the state that the write saw. If not, its
-    /// origin has not lagged, and has made any deletion itself.
+    /// Whether others have written the key after the state that the write saw. If not, its origin
+    /// has not lagged, and has made any deletion itself. A match in a filter does not count: a
+    /// false one would drop a lifetime without a record, and `may_inherit_by_mistake` records the
+    /// opposite error.
     fn has_unseen_writes(&self) -> bool {
         let seen = self.operation.seen;
         let strong = self.known.strong.max(self.arbitration.flush_of(self.key));
-        strong.max(self.known.by_others) > seen || self.is_in_summary(Trace::Part, seen)
+        strong.max(self.known.by_others) > seen || self.dated_after(Trace::Part, seen).next().is_some()
     }
 
     /// A hint has seen no state, so for a hint only a value that is younger than itself counts.
