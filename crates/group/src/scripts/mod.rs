@@ -39,6 +39,7 @@ use proto::hlc::Timestamp;
 use proto::limits::MAX_SCRIPT_BUDGET;
 use proto::log::entry::EntryAction;
 use proto::ops::{ScriptResult, Step, Transaction, Write, keys_of_step, keys_of_write};
+use proto::peer::versions::Rules;
 use proto::request::script::{Budget, Exceeded, Interpreter, Part, Program};
 use proto::request::script_calls::Recorder;
 use proto::scaling::Limit;
@@ -139,7 +140,7 @@ impl Sandbox {
 
     /// An empty sandbox for keys of any shard.
     pub fn empty(at: Timestamp, protocol: u8) -> Sandbox {
-        Sandbox::on(ShardState::sparse(at), protocol)
+        Sandbox::on(ShardState::sparse(at).with_rules(Rules::of_version(protocol)), protocol)
     }
 
     /// This empty sandbox, with or without a hold on expiry.

@@ -118,14 +118,14 @@ impl Arbitration {
 }
 
 /// The rules by which a custodian adds writes to a value that it has kept under the rules `kept`.
-/// They are those of its replica, or today's if no replica could resolve the writes yet.
+/// They are the later of those and its replica's, or today's if neither could resolve the writes.
 pub(in crate::arbitration) fn rules_of_copy(
     kept: Rules,
     shard: Option<&ShardMachine>,
     writes: &[OverlayWrite<'_>],
 ) -> Rules {
     let of_replica = kept.max(shard.map_or(kept, ShardMachine::rules));
-    let is_known = shard.is_some() && of_replica >= Operation::RULES;
+    let is_known = of_replica >= Operation::RULES;
     if is_known || writes.iter().any(|write| write.operation.is_legacy()) {
         of_replica
     } else {
