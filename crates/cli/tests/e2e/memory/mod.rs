@@ -1,6 +1,7 @@
 //! A node keeps its resident memory near the size of its data. `benches/compare limit` measures it.
 
 mod default_limit;
+mod resident;
 
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, stdout};
 use crate::support::socket::{Socket, until};
