@@ -3,7 +3,7 @@
 //! `tables` encodes what is not in slots, `storage::snapshot` handles the files, and
 //! `group::snapshot_transfer` sends them.
 //!
-//! `frozen` replaces a shard's state by its own snapshot, so that tests reach the stored forms. The
+//! `reload` replaces a shard's state by its own snapshot, so that tests reach the stored forms. The
 //! slots pass through the pieces of which files and transfers consist, and indexes are rebuilt as
 //! after a restart. A state that differs is not installed.
 

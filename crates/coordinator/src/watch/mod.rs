@@ -2,8 +2,8 @@
 //!
 //! A request is a `watcher`, with one *reader* for each stream. A reader first waits for a `probe`
 //! if it needs the present time, and then reads a `puller`. Both get their data through an
-//! `exchange` with the shards' leaders, where `source` serves it from `shard::change_history`. Idle
-//! `pullers` leave that to the `shared_pulls`.
+//! `exchange` with the shards' leaders, where `group::watch_source` serves it from
+//! `shard::change_history`. Idle `pullers` leave that to the `shared_pulls`.
 //!
 //! This file attaches readers to probes and pullers. `coordinator::tasks` connects it to
 //! connections and sessions.

@@ -5,7 +5,7 @@
 //! current time, so that no clock decides the expiry. A read that its connection sent between two
 //! writes is a log entry, and is served when that is applied.
 //!
-//! `tentative` serves causal and eventual reads, which also see tentative writes.
+//! The crate `weak` serves causal and eventual reads, which also see tentative writes.
 
 use crate::execution::slow_command;
 use crate::reads::leader_reads::{LeaseTerms, PendingRead, Reads};

@@ -1,11 +1,11 @@
 //! Startup: opens the WAL, reads each group's snapshot, and starts the replicas from their durable
 //! state.
 //!
-//! Recovery reads the disk synchronously and in order (`RecoveredCore`), assembles the core, and
-//! applies the older part of a long WAL (`startup`). The node serves nothing meanwhile. If the WAL
-//! is corrupt, startup fails with the reason: a node that has lost acknowledged state must not
-//! vote. A replica with a damaged snapshot (`damage`), and those of an emptied data directory, must
-//! be rebuilt first (`group::rebuild`).
+//! Recovery reads the disk synchronously and in order (`RecoveredCore`). `core::startup` then
+//! assembles the core, and applies the older part of a long WAL. The node serves nothing meanwhile.
+//! If the WAL is corrupt, startup fails with the reason: a node that has lost acknowledged state
+//! must not vote. A replica with a damaged snapshot (`damage`), and those of an emptied data
+//! directory, must be rebuilt first (`group::rebuild`).
 //!
 //! The node's own WAL determines which replicas it has. The bootstrap set is used only at the first
 //! start, and for data directories of earlier versions, whose WAL has no replica records.

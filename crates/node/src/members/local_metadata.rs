@@ -1,5 +1,5 @@
-//! Keeps this node's copy of the cluster metadata (`worker::facts::LocalMetadata`) up to date. The
-//! copy is also stored in a file.
+//! Keeps this node's copy of the cluster metadata (`worker::facts::LocalMetadata`) up to date.
+//! `core::members` stores the copy in a file.
 //!
 //! A node with a replica of the metadata group copies that replica's state. Any other node fetches
 //! it from a peer that announces a newer copy. So does a node whose replica has no leader, because

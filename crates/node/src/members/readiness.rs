@@ -28,7 +28,7 @@
 //! * The node joined the cluster, and since its start the group has had too few voters to tolerate
 //!   a failure. This covers a predecessor that was removed first, and growth to three nodes.
 //!
-//! A vote counts when the directory lists it and the local replica has left the joint
+//! A vote counts when the metadata lists it and the local replica has left the joint
 //! configuration. In the joint configuration the group would still need the old majority.
 
 use crate::limits::MAX_LEADER_WAIT_MS;

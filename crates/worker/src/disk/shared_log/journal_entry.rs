@@ -35,7 +35,7 @@ pub enum JournalEntry {
     },
     /// A key with the encoded value that this origin has renewed (`kept_values`).
     Value(GroupId, Bytes, Bytes),
-    /// The cut from which the node serves causal requests, if it does (`crate::stable`).
+    /// The cut from which the node serves causal requests, if it does (`weak::stable`).
     Cut(Option<Cut>),
 }
 
