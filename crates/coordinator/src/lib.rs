@@ -8,7 +8,8 @@
 //! * *Order.* `connections`, `placed_reads`, `pipelining` and `script_order` order the requests of
 //!   a connection. `precedence` and `stepped_down` order them after this node's weak writes.
 //! * *Transports.* Strong writes go through a `write_channel`, weak writes through `tentative`, and
-//!   reads through `reads` or `bundled_reads`. `replies` handles what comes back.
+//!   reads through `reads` or `bundled_reads`. `replies` handles what comes back, and `deferrals`
+//!   holds the requests whose large replies have found no room.
 //! * `tasks` has the commands that wait, and `watch` finds the changes for a change stream.
 //! * `conditions` has what the core reports about the node and the cluster.
 //!
@@ -25,6 +26,7 @@ mod bundled_reads;
 mod by_group;
 mod conditions;
 mod connections;
+mod deferrals;
 #[cfg(debug_assertions)]
 mod invariants;
 mod life_cycle;
@@ -56,6 +58,7 @@ pub use write_channel::Rejection;
 use crate::atomic_reads::KnownTimes;
 use crate::conditions::Conditions;
 use crate::connections::Connection;
+use crate::deferrals::Deferrals;
 use crate::life_cycle::schedule::Clock;
 use crate::life_cycle::table::Requests;
 use crate::life_cycle::{Reason, Task, Wakeup};
@@ -72,7 +75,7 @@ use instruments::fast_paths::FastPaths;
 use maps::IdMap;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, CoordinatorId, GroupId, Incarnation, NodeId, RequestId};
+use proto::ids::{ConnectionId, CoordinatorId, GroupId, Incarnation, RequestId};
 use proto::log::entry::EntryAction;
 use proto::log::upload::Chunking;
 use proto::peer::abridged::Omission;
@@ -159,8 +162,7 @@ pub struct Coordinator {
     tentative: PendingWeakWrites,
     registrations: Registrations,
     watches: Watches,
-    /// The leaders that wait for `Message::Resent`: at most one for each shard.
-    unlocked: Vec<(GroupId, NodeId)>,
+    deferrals: Deferrals,
 
     watermarks: Watermarks,
     heard: HeardTimes,
@@ -197,7 +199,7 @@ impl Coordinator {
             tentative: PendingWeakWrites::default(),
             registrations: Registrations::default(),
             watches: Watches::default(),
-            unlocked: Vec::new(),
+            deferrals: Deferrals::default(),
             watermarks: Watermarks::default(),
             heard: HeardTimes::default(),
             precedence: Precedence::new(Some(me.node()), options.node_seed, options.has_siblings),
@@ -227,6 +229,9 @@ impl Coordinator {
     /// that this node has seen of any log or tentative write.
     pub fn send(&mut self, newest_stamp: Timestamp, routing: &Routing, outbox: &mut Outbox) {
         let now = self.clock.now;
+        if !self.deferrals.is_empty() {
+            self.release_deferred(outbox.room().free_bytes());
+        }
         self.channels.send(self.incarnation, now, routing, outbox);
         self.confirm_resent(outbox);
         self.precedence.queue_probes(&mut self.reads, now);

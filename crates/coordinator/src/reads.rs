@@ -140,6 +140,15 @@ impl PendingReads {
         }
     }
 
+    /// Sends a read again at once. Returns false if it has ended.
+    pub(crate) fn repeat(&mut self, id: u64) -> bool {
+        let Some(read) = self.reads.get_mut(&id) else { return false };
+        read.target = None;
+        read.timer = ResendTimer::default();
+        self.unsent.push(id);
+        true
+    }
+
     /// Removes a completed or abandoned read. Returns its leg.
     pub(crate) fn forget(&mut self, id: u64) -> Option<LegId> {
         self.reads.swap_remove(&id).map(|read| read.leg)
@@ -295,10 +304,8 @@ impl PendingReads {
 
     /// Sends a read again at once, unless it has already gone elsewhere than to this node.
     pub(crate) fn redirect(&mut self, from: NodeId, id: u64) {
-        if let Some(read) = self.reads.get_mut(&id).filter(|read| read.target == Some(from)) {
-            read.target = None;
-            read.timer = ResendTimer::default();
-            self.unsent.push(id);
+        if self.reads.get(&id).is_some_and(|read| read.target == Some(from)) {
+            self.repeat(id);
         }
     }
 

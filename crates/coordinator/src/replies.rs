@@ -5,6 +5,7 @@
 //! They can arrive out of order when a read is lost and resent, or waits longer at the leader.
 
 use crate::connections::{OrderingClass, ReadQueueUpdate, ReplyOrder};
+use crate::deferrals::Deferred;
 use crate::life_cycle::Wakeup;
 use crate::life_cycle::attempt::{Attempt, LegId, LegOperation, as_of};
 use crate::precedence::PROBE;
@@ -108,6 +109,9 @@ impl Coordinator {
         if waiter == UPLOAD {
             return self.chunk_replied(group, number, outcome);
         }
+        if !self.deferrals.is_empty() {
+            self.deferrals.remove(Deferred { record: waiter.record, read: None });
+        }
         if outcome.weight_bytes() > self.channels.uploads.whole_bytes() {
             self.channels.open(group).acknowledge(self.clock.now);
         }
@@ -165,7 +169,7 @@ impl Coordinator {
         }
     }
 
-    fn waiter_of(&self, request: Awaited) -> Option<LegId> {
+    pub(crate) fn waiter_of(&self, request: Awaited) -> Option<LegId> {
         match request {
             Awaited::Read(id) => self.reads.leg_of(id),
             Awaited::Write(group, number) => self.channels.get(group)?.waiter_of(number),
@@ -210,7 +214,15 @@ impl Coordinator {
                 Awaited::Write(group, number) => self.channels.open(group).expect_reply(number, now),
                 Awaited::Tentative(_) | Awaited::Vote(..) => {}
             }
+            if let Some(deferred) = self.as_deferred(*request) {
+                self.deferrals.note_progress(deferred, now);
+            }
         }
+        self.allow_for_transfers(&connections);
+    }
+
+    /// Counts the default deadlines of these connections' requests from now.
+    pub(crate) fn allow_for_transfers(&mut self, connections: &BTreeSet<ConnectionId>) {
         if connections.is_empty() {
             return;
         }
@@ -234,6 +246,9 @@ impl Coordinator {
             self.reads.forget(id)
         });
         let Some(leg) = leg else { return };
+        if !self.deferrals.is_empty() {
+            self.deferrals.remove(Deferred { record: leg.record, read: Some(id) });
+        }
         if leg == PROBE {
             self.end_probe(id, Some(&answered.outcome));
         } else if let Some(answered) = self.finish_short_read(leg, answered)
@@ -403,6 +418,9 @@ impl Coordinator {
             return;
         }
         let Some(asked @ WeakWrite { leg, .. }) = self.tentative.answered(id) else { return };
+        if !self.deferrals.is_empty() {
+            self.deferrals.remove(Deferred { record: leg.record, read: None });
+        }
         let is_tentative = dot.is_some();
         let dot = dot.filter(|dot| dot.number != NOTHING_LOGGED);
         if let Some(dot) = dot {
@@ -467,7 +485,7 @@ impl Coordinator {
 
     /// Records the new number of a rejected weak write. Fails the write if other writes of its
     /// connection were already sent, because a retry would reorder them.
-    fn record_retry(&mut self, leg: LegId, group: GroupId, number: u64, again: u64) {
+    pub(crate) fn record_retry(&mut self, leg: LegId, group: GroupId, number: u64, again: u64) {
         let Some(record) = self.requests.get_mut(leg.record) else { return impossible() };
         record.attempt.legs[leg.leg].what = LegOperation::Tentative(again);
         let connection = self.connections.get_mut(&record.connection);

@@ -301,6 +301,23 @@ impl PendingWeakWrites {
         Some((leg, group, self.insert(entry)))
     }
 
+    /// Like `rejected`, for a write whose reply has no room. It is not sent until it is resumed.
+    pub(crate) fn deferred(&mut self, from: NodeId, id: u64) -> Option<(LegId, GroupId, u64)> {
+        let mut entry = self.take_of(from, id)?;
+        entry.rejected_by = None;
+        entry.send_at = Mono(u64::MAX);
+        let WeakWrite { leg, group, .. } = entry.asked;
+        Some((leg, group, self.insert(entry)))
+    }
+
+    /// Gives a deferred write its new deadline, and lets it be sent.
+    pub(crate) fn resume(&mut self, id: u64, until: Deadline) {
+        if let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.recipient.is_none()) {
+            entry.asked.until = until;
+            entry.send_at = Mono(0);
+        }
+    }
+
     /// Handles a replica's report that it cannot catch up with the session in time. Only excused
     /// time leaves room for another attempt at this ladder step. Returns the same as
     /// `rejected`.

@@ -89,6 +89,7 @@ mod read;
 #[cfg(test)]
 mod released_results;
 pub mod replay_cost;
+pub mod reply_estimate;
 pub mod reply_limits;
 mod report;
 pub mod script_cost;

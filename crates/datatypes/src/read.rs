@@ -17,7 +17,7 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> Reply {
         Read::SortedSet(read) => sorted_sets::read(state, read),
         Read::Stream(read) => streams::read(state, now_ms, read),
         Read::Bitmap(read) => bitmaps::read(state, read),
-        Read::Selection(read) => selections::read(state, read),
+        Read::Selection(read) => selections::read(state, now_ms, read),
         Read::Json(read) => json::read(state, read),
     }
 }

@@ -166,5 +166,6 @@ kinds! {
         LeasesWanted "leases-wanted" = Message::LeasesWanted(_),
         LeasesGranted "leases-granted" = Message::LeasesGranted(_),
         Parcel "parcel" = Message::Parcel(..),
+        Deferred "deferred" = Message::Deferred { .. },
     }
 }

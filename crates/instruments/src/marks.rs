@@ -86,6 +86,8 @@ marks! {
     UploadDiscarded: "a coordinator discarded an upload that no write had used up",
     UploadAbandoned: "a shard dropped an upload whose coordinator was silent",
     ParcelDelivered: "a large reply arrived in chunks",
+    ReadDeferred: "a read waited for room for its reply",
+    WriteDeferred: "a write was returned for lack of room for its reply",
     LockedKeyExpired: "a key expired while a batch had locked it",
     TrialResultInstalled: "the time between a vote and its outcome would have changed a key",
     WriteAwaitsLock: "a write waited for a locked key",
@@ -206,7 +208,7 @@ marks! {
     OverlayExtended: "a request uses the cached overlay of its key",
     LifetimeMoved: "a new expiry moves the lifetime of an unresolved write",
     NumberedBefore: "a resolved operation repeated a request ID",
-    LegacyRules: "a log brought in the rules of an earlier protocol",
+    StartedWithoutOffers: "a node started without a protocol, and without the offers of bootstrap",
     LegacyWrite: "a write met the rules of an earlier protocol",
     // snapshots
     OfferOutdated: "a snapshot was offered to a replica that needed none",

@@ -76,7 +76,10 @@ fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
         ctx.clock.merge_session(at, now.wall_ms) && ctx.facts.config.fast_paths.has(FastPath::DirectReads);
     let mut reply =
         BundleReply { incarnation, kind, legs: Vec::with_capacity(legs.len()), values: Vec::new() };
-    let mut room_bytes = MAX_BUNDLE_BYTES.min(ctx.facts.config.chunking.whole_bytes);
+    // Without room, each leg is a reply of its own, and is deferred if it is large.
+    let has_room = ctx.outputs.outbox.has_room_for_reply(from.node());
+    let mut room_bytes =
+        if has_room { MAX_BUNDLE_BYTES.min(ctx.facts.config.chunking.whole_bytes) } else { 0 };
     let mut declined = Vec::new();
     for BundleLeg { id, group, keys } in legs {
         let read = kind.read(keys);

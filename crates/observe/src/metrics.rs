@@ -303,7 +303,7 @@ impl Metrics {
         r.register("relayed_commands", help, self.relayed_commands.clone());
         let help = "Pipelines of sequential reads that wait for replicas to reach their sessions";
         r.register("lagging_runs", help, self.lagging_runs.clone());
-        let help = "Redis and HTTP requests with large values that wait for memory before they are read";
+        let help = "Redis and HTTP requests that wait for memory before they are read";
         r.register("large_requests_waiting", help, self.large_requests_waiting.clone());
         r.register(
             "rdb_transfers",

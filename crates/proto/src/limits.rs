@@ -44,6 +44,12 @@ pub const MAX_NESTING: usize = 256;
 /// Elements of one reply, all levels together.
 pub const MAX_REPLY_ELEMENTS: usize = 16 * 1024 * 1024;
 
+/// A request or reply up to this size never waits for memory.
+pub const MAX_SMALL_BYTES: usize = 16 * 1024;
+/// Each budget for requests and replies is the node's memory limit divided by this, within bounds
+/// of its own.
+pub const TRAFFIC_BUDGET_DIVISOR: u64 = 32;
+
 /// Bytes of one reply from a collection. Clients read larger collections in parts, with a range, a
 /// scan or a count.
 pub const MAX_COLLECTION_REPLY_BYTES: usize = 64 * 1024 * 1024;

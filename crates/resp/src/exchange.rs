@@ -8,7 +8,7 @@
 use crate::connection::{Awaited, Connection, Peer};
 use crate::security::ClientCertificate;
 use crate::security::users::Account;
-use crate::{LargeReplies, Mode, Port};
+use crate::{Counted, Mode, Port, ReplyBudget};
 use bytes::BytesMut;
 use core::net::SocketAddr;
 use node::Core;
@@ -60,6 +60,8 @@ pub type ExchangeResult = Result<Replies, Failure>;
 pub struct Replies {
     /// In RESP2. Some are missing if the connection has ended early.
     pub encoded: BytesMut,
+    /// Counts them in the node's budget for replies.
+    pub counted: Counted,
     /// Whether a command without a reply may have run.
     pub is_interrupted: bool,
     /// The weakest level and state that they achieved, and the last one's token.
@@ -121,8 +123,8 @@ impl Exchange {
         self.responder.is_closed()
     }
 
-    pub(super) fn end(self, encoded: BytesMut, is_interrupted: bool) {
-        self.responder.send(self.served.map(|served| Replies { encoded, is_interrupted, served }));
+    pub(super) fn end(self, encoded: BytesMut, counted: Counted, is_interrupted: bool) {
+        self.responder.send(self.served.map(|served| Replies { encoded, counted, is_interrupted, served }));
     }
 }
 
@@ -147,14 +149,14 @@ impl ExchangeRequest {
         id: ConnectionId,
         port: u16,
         responder: Box<dyn Responder>,
-        large_replies: LargeReplies,
+        budget: ReplyBudget,
         core: &mut Core,
         now: Now,
     ) -> Box<Connection> {
         let ExchangeRequest { remote, certificate, consistency, default_ladder, request_id, .. } = self;
         let port = Port { consistency, mode: Mode::Standalone(port) };
         let peer = Peer { id: 0, remote, local: None, port, certificate };
-        let mut connection = Box::new(Connection::new(id, peer, large_replies, now.mono));
+        let mut connection = Box::new(Connection::new(id, peer, budget, now.mono));
         let session = connection.session_mut();
         session.account = Some(self.account);
         session.database = self.database;

@@ -40,7 +40,7 @@
 //! * `bursts`: which reads are served straight from a connection's input.
 //! * `access`: applies permissions to connections and commands.
 //! * `connection`: one client's state, buffers, session and commands in flight.
-//! * `large`: the memory for large values in requests and replies.
+//! * `budgets`: the memory for requests and replies.
 //! * `calls`: records queued and scripted commands. `exchange`: runs those of an HTTP request.
 //! * `foreign`: records the HTTP requests that bypass this frontend.
 //! * `failover`: sends plain clients away from a node without the majority.
@@ -60,6 +60,7 @@
 
 mod access;
 mod admission;
+mod budgets;
 mod bursts;
 mod calls;
 mod commands;
@@ -70,7 +71,6 @@ mod first_worker;
 mod foreign;
 mod frontend;
 mod host;
-mod large;
 pub mod limits;
 mod lock;
 mod node_wide;
@@ -83,6 +83,7 @@ pub mod support;
 pub use admission::accept::{Admitted, MAX_LINGERING};
 pub use admission::port::{Mode, Port};
 pub use admission::rejected_client::RejectedClient;
+pub use budgets::{Budgets, Counted, Eviction, ReplyBudget, RequestBudget, Reservation, next_step_bytes};
 pub use commands::admin::{AdminRequest, FaultRequest};
 pub use commands::cluster_wide::Gathered;
 pub use commands::sentinel::{ClientPorts, Sentinel};
@@ -94,7 +95,6 @@ pub use first_worker::FirstWorker;
 pub use foreign::ForeignCommand;
 pub use frontend::{RespFrontend, run_parked};
 pub use host::{Host, RdbContent, RdbFile, Resident};
-pub use large::{LargeReplies, LargeValues, RequestBudget, Reservation};
 pub use node_wide::figures::NodeFigures;
 pub use node_wide::relayed::Relayer;
 pub use scripts::CpuClock;

@@ -1,9 +1,6 @@
 //! The limits that this crate enforces. The unit is bytes unless the name has another one.
 
-use proto::limits::{
-    MAX_COMMAND_BYTES, MAX_FAN_OUTS, MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES, MAX_NODES, MAX_RELAYED_COMMANDS,
-    MAX_VALUE_BYTES,
-};
+use proto::limits::{MAX_COMMAND_BYTES, MAX_FAN_OUTS, MAX_KEY_BYTES, MAX_NODES, MAX_RELAYED_COMMANDS};
 
 /// Channels and patterns to which one client has subscribed.
 pub const MAX_SUBSCRIPTIONS: usize = 65_536;
@@ -31,48 +28,45 @@ pub const MAX_COMMANDS_IN_FLIGHT: usize = 16_384;
 pub const MAX_PIPELINE_DEPTH: usize = 1_024;
 /// Bytes of parsed requests in flight on one connection. Further requests stay in its socket.
 pub const MAX_CONNECTION_REQUEST_BYTES: usize = MAX_COMMAND_BYTES;
+/// The input that may be pipelined behind a blocking command while the budget for requests is full.
+pub const MIN_BLOCKED_INPUT_BYTES: usize = 64 * 1024;
 /// Request bytes of one connection that the node reads before it can execute them. A single read
 /// can exceed the limit.
 pub const MAX_CONNECTION_READ_AHEAD_BYTES: usize = 256 * 1024;
 /// The read-ahead limit for all connections of a node, beyond one command each. The connections
 /// share it evenly.
-pub const MAX_READ_AHEAD_BYTES: usize = MAX_NODE_REQUEST_BYTES / 2;
-/// Bytes of requests in flight on all connections of a node. Beyond that the node reads large
-/// requests from one connection at a time.
-pub const MAX_NODE_REQUEST_BYTES: usize = 256 * 1024 * 1024;
+pub const MAX_READ_AHEAD_BYTES: usize = MIN_REQUEST_BUDGET_BYTES;
 /// Reply bytes that the node expects for the commands of one connection in flight at once. Further
 /// commands wait.
 pub const MAX_CONNECTION_EXPECTED_BYTES: usize = 1024 * 1024;
 /// Reply bytes of one connection that are held back for the rest of their pipeline. At this size
 /// they are sent immediately.
 pub const MAX_CORKED_BYTES: usize = 16 * 1024;
-/// Reply bytes that one connection can leave unread before the node stops reading its requests. The
-/// node closes it if it keeps sending without reading. Many clients send everything before they
-/// read.
-pub const MAX_CONNECTION_UNREAD_BYTES: usize = 64 * 1024 * 1024;
-/// The limit on unread replies per connection while the node's total exceeds half of
-/// `MAX_NODE_REPLY_BYTES`.
-pub const MAX_CROWDED_CONNECTION_UNREAD_BYTES: usize = 1024 * 1024;
-/// Reply bytes that wait in the buffers of all connections of a node, without large values. Beyond
-/// that the node closes the connection with the most of them.
-pub const MAX_NODE_REPLY_BYTES: usize = 256 * 1024 * 1024;
+/// The weight of one reply. A read gets an error instead of a larger one.
+pub const MAX_REPLY_BYTES: usize = 256 * 1024 * 1024;
+/// The replies to one HTTP request after which its further commands do not run. While the budget
+/// for replies has less room, that is the limit, down to `MIN_EXCHANGE_REPLY_BYTES`.
+pub const MAX_EXCHANGE_REPLY_BYTES: usize = 64 * 1024 * 1024;
+/// The lowest such limit.
+pub const MIN_EXCHANGE_REPLY_BYTES: usize = 1024 * 1024;
 /// How long a client may read none of its replies, in milliseconds.
 pub const MAX_UNREAD_MS: u64 = 120_000;
 
-/// The requests with large values that a node reads and runs at one time, over RESP and HTTP.
-/// Further ones wait. One request at a time may exceed it.
-pub const MAX_LARGE_REQUEST_BYTES: usize = 2 * MAX_LARGE_VALUE_BYTES + MAX_VALUE_BYTES;
-/// While such requests wait, a client that holds a part of that memory is disconnected if it makes
-/// no progress for so many milliseconds.
-pub const MAX_LARGE_REQUEST_STALL_MS: u64 = 10_000;
-/// The input that counts as progress.
-pub const MIN_LARGE_REQUEST_PROGRESS_BYTES: usize = 1024 * 1024;
-/// The different large values in the unsent replies of a node. Most share the memory of stored
-/// values. A reply with a further one is replaced by an error.
-pub const MAX_LARGE_REPLY_BYTES: usize = 24 * MAX_LARGE_VALUE_BYTES;
-/// Replaces `MAX_UNREAD_MS` for a client with such a value while they exceed
-/// `MAX_NODE_REPLY_BYTES`.
-pub const MAX_CROWDED_UNREAD_MS: u64 = 5_000;
+/// The smallest budget of a node for the requests that it reads and runs, over RESP and HTTP.
+pub const MIN_REQUEST_BUDGET_BYTES: usize = 32 * 1024 * 1024;
+/// The largest such budget.
+pub const MAX_REQUEST_BUDGET_BYTES: usize = 256 * 1024 * 1024;
+/// The smallest budget of a node for unread replies. Many clients send a whole pipeline before they
+/// read, and one of them can use half of this.
+pub const MIN_REPLY_BUDGET_BYTES: usize = 128 * 1024 * 1024;
+/// The largest such budget.
+pub const MAX_REPLY_BUDGET_BYTES: usize = 1024 * 1024 * 1024;
+/// While a request waits for a budget, the clients that hold it must together send or read so many
+/// bytes a second. Otherwise the slow ones are evicted.
+pub const MIN_CLIENT_RATE_BYTES: usize = 8 * 1024 * 1024;
+/// While a request waits for a budget, a client that holds a part of it is evicted after so many
+/// seconds without progress, whatever the others do.
+pub const MAX_STALLED_SWEEPS: u32 = 5;
 
 /// Keys that a core tracks for client-side caches (`CLIENT TRACKING`). Beyond that it invalidates
 /// some.

@@ -7,7 +7,7 @@ use crate::state::script_diagnostics::WithDiagnostics;
 use crate::state::settings::Settings;
 use crate::state::slow_log::SlowLog;
 use crate::state::startup::Startup;
-use crate::{ClientPorts, Host, LargeValues, RespFrontend, Sentinel};
+use crate::{Budgets, ClientPorts, Host, RespFrontend, Sentinel};
 use core::net::SocketAddr;
 use node::Core;
 use observe::metrics::Metrics;
@@ -29,8 +29,8 @@ pub struct NodeSetup {
     pub sentinel: Arc<Sentinel>,
     /// The metrics.
     pub metrics: Arc<Metrics>,
-    /// The memory for large values, including those of the HTTP API.
-    pub large_values: LargeValues,
+    /// The memory for requests and replies, including those of the HTTP API.
+    pub budgets: Budgets,
     /// The open client connections, including those of the HTTP API.
     pub open: Arc<AtomicUsize>,
     /// The limit for `open`, at most `MAX_CONNECTIONS`.
@@ -58,7 +58,7 @@ impl NodeSetup {
             security: Security::new(users, SecurityOptions::default(), host.clone(), metrics.clone()),
             sentinel: Arc::new(Sentinel::new(vec!["mymaster".to_owned()], ClientPorts::default())),
             host,
-            large_values: LargeValues::new(metrics.clone()),
+            budgets: Budgets::new(metrics.clone()),
             metrics,
             open: Arc::default(),
             max_clients: DEFAULT_MAX_CLIENTS,
@@ -94,6 +94,7 @@ impl NodeSetup {
             startup: Startup::new(&self, now),
         };
         let start_worker = |core: &mut Core| {
+            self.budgets.follow_limit(core.memory_limit_bytes());
             core.run_scripts_with(wrap(self.interpreter(&common)));
             let mut frontend = RespFrontend::new(core, self.open.clone(), Shared::new(&self, common.clone()));
             frontend.post_figures(core, core.latest_time());

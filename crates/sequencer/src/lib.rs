@@ -8,7 +8,8 @@
 //! The sequencer runs at the leader of the home shard, and works on one batch at a time:
 //!
 //! 1. `queue` accepts requests in the order of their write channels, and forms the batch. It
-//!    returns those that have waited long, or need a shard without `availability`.
+//!    returns those that have waited long, or need a shard without `availability`, or room for
+//!    `large_replies`.
 //! 2. `programs` runs its scripts, and `loader` gives them `copies` of their keys. For a key that
 //!    this worker lacks, `inputs` chooses between `fetch` and `shipping` the calls to its leader.
 //!    `cache` keeps copies for later batches.
@@ -34,6 +35,7 @@ mod fetch;
 mod fractions;
 mod inputs;
 mod key_source;
+mod large_replies;
 pub mod limits;
 mod loader;
 mod programs;
@@ -53,6 +55,7 @@ use group::Group;
 use group::leader::Acceptance;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
+use large_replies::LargeReplies;
 use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
 use proto::ids::{GroupId, Term};
@@ -157,6 +160,7 @@ pub struct Sequencer {
     /// The count of excused time at the last tick.
     excused: Excused,
     slow_batches: SlowBatches,
+    large_replies: LargeReplies,
     /// The greatest batch ID that the sequencer has used or seen.
     newest: BatchId,
     /// Since when every batch has given way to transactions without a sequencer.
@@ -245,7 +249,8 @@ impl Sequencer {
         self.newest = BatchId { time: time.max(after.next()), node: ctx.outbox.me() };
         self.availability.refresh(ctx);
         let requests = self.queue.take_batch(ctx.now.mono, ctx.outbox.excused(), |queued| {
-            screen(queued, &self.contended, &self.availability, ctx)
+            screen(queued, &self.contended, &self.availability, ctx);
+            self.large_replies.screen(queued, ctx.outbox, ctx.now.mono);
         });
         self.batch = Some(Box::new(Batch::new(self.newest, time, requests, &self.cache, ctx)));
         true
@@ -272,6 +277,7 @@ impl Sequencer {
                 self.slow_batches.check(&batch, took, ctx);
                 self.yields_since = None;
                 self.contended.add(&batch.run.watched, at);
+                self.large_replies.note(&batch.replies, ctx.outbox, ctx.now.mono);
                 batch.finish(at, &mut self.cache, ctx);
             }
             Some(BatchStatus::Aborted) => self.abort(ctx),

@@ -83,6 +83,11 @@ impl Queued {
         });
     }
 
+    /// Whether its coordinator would queue it again after `give_back`.
+    pub(crate) fn can_be_returned(&self) -> bool {
+        self.series != Series::NONE
+    }
+
     fn is_returned(&self) -> bool {
         self.verdict.as_ref().is_some_and(|verdict| verdict.as_return().is_some())
     }

@@ -2,19 +2,6 @@
 
 use proto::limits::MAX_NODES;
 
-/// The request bodies of all HTTP connections. A body above 8 MiB counts toward
-/// `resp::limits::MAX_LARGE_REQUEST_BYTES` instead.
-pub const MAX_HTTP_BODY_BYTES: usize = 64 * 1024 * 1024;
-/// The bodies that may be read beyond [`MAX_HTTP_BODY_BYTES`] at once. A stalled upload shows only
-/// when it is read, so this also determines how soon a crowd of them makes room for others.
-pub const MAX_OVERDRAWN_HTTP_BODIES: usize = 4;
-/// The first bytes of each HTTP request body, which do not count toward [`MAX_HTTP_BODY_BYTES`]. A
-/// small request therefore never waits for another client.
-pub const MAX_UNCOUNTED_BODY_BYTES: usize = 16 * 1024;
-/// The unwritten responses to commands over HTTP. Beyond this, a large one is replaced by an error.
-pub const MAX_HTTP_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
-/// An HTTP response up to this size is sent even beyond [`MAX_HTTP_RESPONSE_BYTES`].
-pub const MAX_UNCOUNTED_RESPONSE_BYTES: usize = 64 * 1024;
 /// HTTP connections beyond the limit of clients. Each gets one request, which must be a probe or a
 /// scrape.
 pub const MAX_OVERFLOW_CONNECTIONS: usize = 64;

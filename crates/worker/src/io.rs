@@ -130,6 +130,13 @@ pub enum Input {
         /// Whether it may.
         may_stop: bool,
     },
+    /// How many more bytes of large replies the worker's clients may be given. The core counts its
+    /// replies against this, so the driver reports it only while it has taken all outputs. Until
+    /// the first report there is no limit.
+    ReplyRoom {
+        /// The room. One reply may exceed it, unless it is 0.
+        bytes: usize,
+    },
     /// Changes the cluster metadata, for an operator or a joining node. The core sends the change
     /// once to the leader of the metadata group. The caller must repeat it until it appears in the
     /// local metadata.

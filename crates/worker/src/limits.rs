@@ -60,8 +60,8 @@ pub const DEFAULT_WATCH_HISTORY_BYTES: u64 = 4 * 1024 * 1024;
 /// The changes after which a leader ends its reply to a worker, even within a commit.
 pub(crate) const MAX_WATCH_PAGE_BYTES: usize = 1024 * 1024;
 
-/// The large replies that one worker keeps until their coordinators have fetched them. They share
-/// the memory of the values that they contain. Further reads get `TRYAGAIN`.
+/// The parcels that one worker keeps until their coordinators have fetched them. Only replies that
+/// cannot be deferred reach this limit, and further ones are replaced by errors.
 pub const MAX_PARCEL_BYTES: usize = 1024 * 1024 * 1024;
 /// The number of large replies that one worker keeps for their coordinators, and also the number
 /// that it waits for.

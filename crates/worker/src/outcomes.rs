@@ -48,6 +48,14 @@ pub fn failure_for(reason: ReturnReason) -> Failure {
     }
 }
 
+/// The error for a request that has waited until its deadline for room for its reply.
+pub fn no_room_for_reply() -> Failure {
+    Failure::new(
+        ErrorKind::Retry,
+        "the memory for replies was full until the deadline; nothing was applied: retry with a longer deadline or none, or read less at a time",
+    )
+}
+
 /// Why a write that grows the data is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GrowthRejection {

@@ -30,6 +30,7 @@ fn behaviour() -> Vec<Step> {
             commands: &["python3 -m tests.endurance.large_commands"],
             ..OPTIMISED
         },
+        Step { name: "crowds", tools: &[PYTHON], commands: &["python3 -m tests.crowds.run"], ..OPTIMISED },
         Step { name: "clients", tools: CLIENTS, commands: &["python3 -m tests.clients.run"], ..OPTIMISED },
         Step {
             name: "client-packages",

@@ -7,7 +7,7 @@ use proto::ids::NodeId;
 use proto::peer::frame::Frame;
 use proto::peer::versions::Versions;
 use quartet_client::SetOptions;
-use resp::limits::MAX_NODE_REPLY_BYTES;
+use resp::limits::MAX_REPLY_BYTES;
 use seeded::Random;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -179,7 +179,7 @@ fn announced_bytes_are_not_reserved_and_unread_replies_are_bounded() {
     // The limit for buffered replies, and half as much for frames in flight and memory that the
     // allocator retains. The clients requested 200 times the limit; the rest waits in the sockets.
     // Replies from a shard that node 1 leads share one value and use almost no memory.
-    assert!(grown < MAX_NODE_REPLY_BYTES as u64 * 3 / 2, "node 1 grew by {} MiB", grown / MIB);
+    assert!(grown < MAX_REPLY_BYTES as u64 * 3 / 2, "node 1 grew by {} MiB", grown / MIB);
     assert!(cluster.exits().is_empty(), "a node died");
     drop((announcing, pipelining));
     cluster.wait_for_service();

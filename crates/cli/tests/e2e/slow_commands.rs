@@ -6,7 +6,7 @@ use crate::support::web;
 use datatypes::limits::MAX_COMBINED_ELEMENTS;
 use proto::limits::MAX_SCRIPT_BUDGET;
 use proto::values::reply::Reply;
-use resp::limits::MAX_NODE_REPLY_BYTES;
+use resp::limits::MAX_REPLY_BYTES;
 use std::time::{Duration, Instant};
 
 /// The term of every shard, as node 1 has it.
@@ -92,7 +92,7 @@ fn a_large_message_reaches_many_subscribers_within_the_reply_limit() {
     let subscribers: Vec<Socket> = (0..SUBSCRIBERS).map(subscribe).collect();
     let mut publisher = Socket::connect(&cluster.node(1).resp);
     let message = vec![b'x'; 6 << 20];
-    assert!(SUBSCRIBERS * message.len() > 4 * MAX_NODE_REPLY_BYTES);
+    assert!(SUBSCRIBERS * message.len() > 4 * MAX_REPLY_BYTES);
     publisher.send_words(&[b"PUBLISH".as_slice(), b"news", &message]);
     assert_eq!(publisher.reply(), Reply::Int(SUBSCRIBERS as i64));
     let expected = Reply::Array(vec![Reply::bulk("message"), Reply::bulk("news"), Reply::bulk(message)]);
@@ -100,7 +100,7 @@ fn a_large_message_reaches_many_subscribers_within_the_reply_limit() {
         assert!(subscriber.reply() == expected);
     }
     #[cfg(target_os = "linux")]
-    assert!(cluster.peak_resident_bytes(1) < MAX_NODE_REPLY_BYTES as u64);
+    assert!(cluster.peak_resident_bytes(1) < MAX_REPLY_BYTES as u64);
 }
 
 const ENDLESS: &str = "xpcall(function() while true do end end, function() while true do end end)";

@@ -7,6 +7,7 @@
 
 use crate::atomic_reads::{AtomicRead, linearizable};
 use crate::connections::OrderingClass;
+use crate::deferrals::Deferred;
 use crate::life_cycle::ending::Ending;
 use crate::life_cycle::{Record, RecordId, State, Wakeup};
 use crate::plan::{Gather, Operation};
@@ -31,7 +32,7 @@ use proto::request::session::Session;
 use std::ops::Range;
 use worker::disk::no_room;
 use worker::levels::WeakAction;
-use worker::outcomes::{behind, no_quorum};
+use worker::outcomes::{behind, no_quorum, no_room_for_reply};
 
 /// Identifies one leg of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -326,15 +327,24 @@ impl Coordinator {
         let mut failed = Vec::new();
         for (at, leg) in legs.filter(|(_, leg)| leg.outcome.is_none()) {
             let failure = match leg.what {
-                LegOperation::Read { id, .. } => {
-                    self.reads.forget(id);
-                    read_timed_out(record.schedule.level())
+                LegOperation::Read { id: read, .. } => {
+                    self.reads.forget(read);
+                    if self.deferrals.is_waiting(Deferred { record: id, read: Some(read) }) {
+                        no_room_for_reply()
+                    } else {
+                        read_timed_out(record.schedule.level())
+                    }
                 }
                 LegOperation::Write(number) | LegOperation::Placed(number) => {
                     let channel = self.channels.get_mut(leg.group);
                     channel.and_then(|it| it.expire(number)).unwrap_or_else(Failure::unknown)
                 }
-                LegOperation::Tentative(id) => self.tentative.expire(id),
+                LegOperation::Tentative(write) => {
+                    let lacks_room = self.tentative.can_withdraw(write)
+                        && self.deferrals.is_waiting(Deferred { record: id, read: None });
+                    let failure = self.tentative.expire(write);
+                    if lacks_room { no_room_for_reply() } else { failure }
+                }
             };
             failed.push((LegId { record: id, leg: at }, failure));
         }

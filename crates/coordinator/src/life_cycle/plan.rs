@@ -86,8 +86,9 @@ impl RequestPlan {
                 let is_here = |group: &GroupId| routing.replicas(*group).contains(&me);
                 let keeps_order = steps.len() == 1
                 && body.session == InSession::Connection
-                // A write whose reply depends on the state may have to wait for its session. The
-                // replica would then accept later writes first.
+                // A write may have to wait: for its session if its reply depends on the state, and
+                // for room if that is large. The replica would then accept later writes first.
+                && body.command.has_small_reply()
                 && operations.iter().all(|(group, operation)| {
                     let may_wait = !matches!(operation, Operation::Write(write) if !write.reply_depends_on_state());
                     is_here(group) && (strongest == Level::Eventual || !may_wait)

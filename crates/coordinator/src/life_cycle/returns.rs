@@ -4,19 +4,24 @@
 //! off*: until nothing of it is in flight, and until the cause may have passed. Its requests are
 //! then planned again. One starts, and each success allows one more in flight.
 //!
+//! A write that was returned because its reply has no room also waits for its turn in `deferrals`.
+//! So does such a read or weak write, which stays in its transport.
+//!
 //! Invariant: the reads behind a returned write go back with it, because they would miss it.
 
 use crate::Coordinator;
-use crate::life_cycle::attempt::LegId;
+use crate::deferrals::Deferred;
+use crate::life_cycle::attempt::{LegId, LegOperation};
 use crate::life_cycle::ending::{Ending, Obstacle};
 use crate::life_cycle::schedule::Clock;
 use crate::life_cycle::{Reason, Record, RecordId, State, Wakeup};
+use crate::precedence::PROBE;
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
-use proto::ids::{ConnectionId, GroupId, NodeId};
+use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
 use proto::log::entry::EntryAction;
-use proto::peer::Message;
 use proto::peer::sequencer::SEQUENCER_CHANNEL;
+use proto::peer::{Awaited, Message};
 use proto::request::error::{ErrorKind, Failure};
 use proto::request::outcome::{Achieved, Outcome};
 use proto::request::returned::ReturnReason;
@@ -25,8 +30,8 @@ use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use worker::limits::MAX_WRITE_CHANNEL_WINDOW;
-use worker::network::Outbox;
-use worker::outcomes::{failure_for, plain};
+use worker::network::{MIN_REQUEST_TIMEOUT, Outbox};
+use worker::outcomes::{failure_for, no_room_for_reply, plain};
 
 /// The delay before a request for an unavailable shard is sent again.
 const UNAVAILABLE_DELAY: Duration = Duration::from_millis(50);
@@ -208,14 +213,17 @@ impl Coordinator {
         // It fails early, so that the requests behind it can still run.
         let makes_way = connection.queue.len() > 1 || backoff.cause == ReturnReason::Busy;
         let gives_up_at = record.schedule.last_share(if makes_way { 4 } else { 8 }, self.clock);
-        let ends = if backoff.has_obstacle() { gives_up_at.min(backoff.retry_at) } else { backoff.retry_at };
+        let lacks_room = self.deferrals.is_waiting(Deferred { record: id, read: None });
+        let retry_at =
+            if lacks_room { record.schedule.next_step_at().unwrap_or(gives_up_at) } else { backoff.retry_at };
+        let ends = if backoff.has_obstacle() { gives_up_at.min(retry_at) } else { retry_at };
         if self.clock.now < ends {
             return self.requests.wake_by(id, ends);
         }
         backoff.returned = 0;
         backoff.locked_shard = None;
         if backoff.has_obstacle() && self.clock.now >= gives_up_at {
-            let failure = failure_for(backoff.cause);
+            let failure = if lacks_room { no_room_for_reply() } else { failure_for(backoff.cause) };
             self.decide(id, Ending::NotApplied(Obstacle::Rejected(failure)));
         } else if record.parent.is_some_and(|parent| self.has_stopped_waiting(parent)) {
             // It could take an element that was pushed after its client had gone.
@@ -223,6 +231,113 @@ impl Coordinator {
         } else {
             self.requests.set_state(id, State::Queued);
         }
+    }
+
+    /// Handles a node's notice that it has no room for a reply of this size.
+    pub fn deferred(&mut self, from: NodeId, incarnation: Incarnation, request: Awaited, bytes: usize) {
+        if incarnation != self.incarnation {
+            return;
+        }
+        if let Awaited::Read(id) = request {
+            self.unbundle(id);
+        }
+        let Some(deferred) = self.as_deferred(request) else { return };
+        let Some(record) = self.requests.get_mut(deferred.record) else { return };
+        record.schedule.allow_for_transfer(self.clock);
+        if let Some(id) = deferred.read {
+            reached(Mark::ReadDeferred);
+            self.reads.postpone(id, record.schedule.step_deadline(), self.clock.now);
+        }
+        if let Awaited::Tentative(id) = request {
+            let Some((leg, group, again)) = self.tentative.deferred(from, id) else { return };
+            self.record_retry(leg, group, id, again);
+        }
+        self.deferrals.add(from, deferred, bytes, self.clock.now);
+    }
+
+    /// A request as `deferrals` knows it, if a client waits for its reply.
+    pub(crate) fn as_deferred(&self, request: Awaited) -> Option<Deferred> {
+        let leg = self.waiter_of(request).filter(|leg| *leg != PROBE)?;
+        let read = if let Awaited::Read(id) = request { Some(id) } else { None };
+        Some(Deferred { record: leg.record, read })
+    }
+
+    /// Whether the large reply to a read may arrive while the worker's clients have this room.
+    pub fn has_room_for_read(&self, id: u64, free_bytes: usize) -> bool {
+        self.deferrals.room_left(free_bytes) > 0
+            || self.as_deferred(Awaited::Read(id)).is_some_and(|it| self.deferrals.is_released(it))
+    }
+
+    /// Whether any request is deferred.
+    #[inline]
+    pub fn has_deferred(&self) -> bool {
+        !self.deferrals.is_empty()
+    }
+
+    /// Whether the next `send` would repeat a deferred request, with this room.
+    #[inline]
+    pub fn can_release_deferred(&self, free_bytes: usize) -> bool {
+        self.has_deferred() && self.deferrals.can_release(free_bytes, self.clock.now)
+    }
+
+    /// The connections of the deferred requests that wait, and of these others.
+    pub fn connections_without_room(&self, others: impl Iterator<Item = Awaited>) -> BTreeSet<ConnectionId> {
+        let all = self.deferrals.waiting().chain(others.filter_map(|it| self.as_deferred(it)));
+        all.filter_map(|it| Some(self.requests.peek(it.record)?.connection)).collect()
+    }
+
+    /// Repeats the deferred requests whose turn has come.
+    #[cold]
+    pub(crate) fn release_deferred(&mut self, free_bytes: usize) {
+        while let Some(deferred) = self.deferrals.release(free_bytes, self.clock.now) {
+            if !self.repeat(deferred) {
+                self.deferrals.remove(deferred);
+            }
+        }
+    }
+
+    /// Lets a deferred request be sent again. Returns false if it has ended.
+    fn repeat(&mut self, Deferred { record, read }: Deferred) -> bool {
+        if let Some(id) = read {
+            return self.reads.repeat(id);
+        }
+        let Some(record) = self.requests.peek(record) else { return false };
+        for leg in &record.attempt.legs {
+            if let LegOperation::Tentative(id) = leg.what {
+                self.tentative.resume(id, record.schedule.step_deadline());
+            }
+        }
+        self.wakeups.push_back(Wakeup::Queue(record.connection));
+        true
+    }
+
+    /// Gives the waiting requests time, and forgets those that have ended. Called once per tick.
+    pub fn tick_deferred(&mut self, outbox: &Outbox) {
+        if self.deferrals.is_empty() {
+            return;
+        }
+        let now = self.clock.now;
+        let has_ended = |it: &Deferred| match it.read {
+            Some(id) => self.reads.leg_of(id).is_none(),
+            None => self.requests.peek(it.record).is_none(),
+        };
+        for ended in self.deferrals.all().filter(has_ended).collect::<Vec<_>>() {
+            self.deferrals.remove(ended);
+        }
+        let is_held_up = |node| outbox.is_held_up(node, MIN_REQUEST_TIMEOUT, now);
+        for stranded in self.deferrals.take_stranded(is_held_up, now) {
+            self.repeat(stranded);
+        }
+        let mut connections = BTreeSet::new();
+        for Deferred { record, read } in self.deferrals.waiting() {
+            let Some(record) = self.requests.get_mut(record) else { continue };
+            record.schedule.allow_for_transfer(self.clock);
+            connections.insert(record.connection);
+            if let Some(id) = read {
+                self.reads.postpone(id, record.schedule.step_deadline(), now);
+            }
+        }
+        self.allow_for_transfers(&connections);
     }
 
     fn backoffs(&self) -> impl Iterator<Item = &Backoff> {
@@ -245,18 +360,18 @@ impl Coordinator {
                 self.wakeups.push_back(Wakeup::Queue(record.connection));
             }
         }
-        self.unlocked.retain(|(other, _)| *other != group);
-        self.unlocked.push((group, leader));
+        self.channels.unlocked.retain(|(other, _)| *other != group);
+        self.channels.unlocked.push((group, leader));
     }
 
     /// Confirms the notices whose writes have all been sent again.
     #[inline]
     pub(crate) fn confirm_resent(&mut self, outbox: &mut Outbox) {
-        if self.unlocked.is_empty() {
+        if self.channels.unlocked.is_empty() {
             return;
         }
         let awaiting: BTreeSet<GroupId> = self.backoffs().filter_map(|it| it.locked_shard).collect();
-        for (group, leader) in self.unlocked.extract_if(.., |(group, _)| !awaiting.contains(group)) {
+        for (group, leader) in self.channels.unlocked.extract_if(.., |(group, _)| !awaiting.contains(group)) {
             outbox.send(leader, Message::Resent { group });
         }
     }

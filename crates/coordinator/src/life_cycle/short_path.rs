@@ -173,7 +173,7 @@ impl Coordinator {
             Command::Write { write, .. }
                 if level == Level::Eventual
                     && body.command.has(level)
-                    && !write.returns_old_value()
+                    && write.has_small_reply()
                     && routing.replicas(group).contains(&self.me.node())
                     && connection.allows(group, EVENTUAL) =>
             {

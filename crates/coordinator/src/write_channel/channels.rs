@@ -5,7 +5,7 @@ use crate::write_channel::WriteChannel;
 use crate::write_channel::uploads::Uploads;
 use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
-use proto::ids::{GroupId, Incarnation};
+use proto::ids::{GroupId, Incarnation, NodeId};
 use proto::log::upload::Chunking;
 use proto::time::Mono;
 use worker::network::Outbox;
@@ -18,6 +18,8 @@ pub(crate) struct WriteChannels {
     unsent: GroupSet,
     checks_all: bool,
     pub(crate) uploads: Uploads,
+    /// The leaders that wait for `Message::Resent`: at most one for each shard.
+    pub(crate) unlocked: Vec<(GroupId, NodeId)>,
 }
 
 impl WriteChannels {

@@ -1,15 +1,17 @@
-//! Dispatches the geospatial commands (`geo`) and SORT (`sort`).
+//! Dispatches the geospatial commands (`geo`), SORT (`sort`) and encoded `listings`.
 
 pub(crate) mod cost;
 pub(crate) mod footprint;
 pub(crate) mod geo;
 mod legacy;
+mod listings;
 pub mod sort;
 
 use crate::collection::either;
 use crate::report::Event;
 use crate::writer::Writer;
 use proto::ops::{SelectionRead, SelectionWrite};
+use proto::resp::Version;
 use proto::values::reply::Reply;
 use storage::state::ShardState;
 
@@ -32,7 +34,7 @@ pub(crate) fn event(write: &SelectionWrite) -> Event {
     }
 }
 
-pub(crate) fn read(state: &ShardState, read: &SelectionRead) -> Reply {
+pub(crate) fn read(state: &ShardState, now_ms: u64, read: &SelectionRead) -> Reply {
     either(match read {
         SelectionRead::Positions { key, members } | SelectionRead::LegacyPositions { key, members } => {
             let is_legacy = matches!(read, SelectionRead::LegacyPositions { .. });
@@ -44,5 +46,9 @@ pub(crate) fn read(state: &ShardState, read: &SelectionRead) -> Reply {
         }
         SelectionRead::GeoSearch { key, query } => geo::places(state, key, query),
         SelectionRead::Sorted { key, query } => sort::answer(state, key, query),
+        SelectionRead::Encoded { key, listing, is_resp3 } => {
+            let version = if *is_resp3 { Version::Resp3 } else { Version::Resp2 };
+            return listings::read(state, now_ms, key, listing, version);
+        }
     })
 }

@@ -234,7 +234,10 @@ pub(crate) fn passed_len(state: &ShardState, key: &[u8]) -> usize {
 }
 
 /// The members that a query selects, in its direction.
-fn selected<'a>(sorted: &'a SortedSet, query: &RangeQuery) -> Box<dyn Iterator<Item = Ranked<'a>> + 'a> {
+pub(crate) fn selected<'a>(
+    sorted: &'a SortedSet,
+    query: &RangeQuery,
+) -> Box<dyn Iterator<Item = Ranked<'a>> + 'a> {
     let places = places(sorted, &query.range, query.reverse);
     // A negative offset selects nothing, as in Redis.
     let skipped = usize::try_from(query.offset).unwrap_or(usize::MAX).min(places.len());

@@ -324,7 +324,7 @@ fn store(state: &mut Writer<'_>, key: &[u8], value: &Bytes, expiry: SetExpiry, e
 }
 
 /// The part between two offsets, both included. Negative ones count from the end.
-fn range(len: usize, start: i64, end: i64) -> Range<usize> {
+pub(crate) fn range(len: usize, start: i64, end: i64) -> Range<usize> {
     if start < 0 && end < 0 && start > end {
         return 0..0;
     }

@@ -1,5 +1,5 @@
-//! Decides for each queued proposal whether it enters the log now: it checks the locks of batches
-//! and the memory and work limits, and runs scripts.
+//! Decides for each queued proposal whether it enters the log now: it checks the locks of batches,
+//! the memory and work limits and the room for its reply, and runs scripts.
 //!
 //! The queue stops at the first proposal that must wait, so the order of a write channel holds. A
 //! write that would stop it for long is returned instead, with the rest of its series.
@@ -13,6 +13,8 @@ use super::writers_turn::WritersTurn;
 use crate::batch::{HeldLocks, ProposedLocks, vote_message};
 use crate::execution::{ProposedScripts, slow_command};
 use crate::scripts::{Ran, Sandbox, Source};
+use bytes::Bytes;
+use datatypes::reply_estimate;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
@@ -22,9 +24,9 @@ use proto::log::batch::{BatchId, SubBatch, SubBatchRejection};
 use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::log::tentative::{Operation, Origin};
 use proto::ops::{ScriptResult, Transaction, Write, keys_of_step};
-use proto::peer::ForwardedWrite;
+use proto::peer::{Awaited, ForwardedWrite};
 use proto::request::returned::{Return, ReturnReason, Series};
-use proto::request::script::{Interpreter, Program};
+use proto::request::script::{Interpreter, Part, Program};
 use proto::request::timing::ExecutionClock;
 use proto::time::{ClockLead, Mono};
 use shard::split::{counted_staged_bytes, counted_writes};
@@ -89,6 +91,8 @@ pub(crate) struct Admitter<'a> {
     pub(crate) awaits_lock: bool,
     /// The origins with a discarded tentative write.
     pub(crate) discarded: Vec<Origin>,
+    /// The source of the last script whose reply has found no room, and the weight of that reply.
+    pub(crate) deferred_script: Option<(Bytes, usize)>,
 }
 
 impl Admitter<'_> {
@@ -156,6 +160,40 @@ impl Admitter<'_> {
         Admission::Replace(Box::new(action))
     }
 
+    /// Whether a write with a reply of this weight must wait until that has room.
+    #[inline]
+    fn lacks_room(&self, forward: &ForwardedWrite, reply_bytes: usize) -> bool {
+        self.outbox.must_defer_write(forward.position.coordinator, reply_bytes)
+            && forward.series != Series::NONE
+    }
+
+    /// Returns a write to its coordinator, which sends it again in its turn.
+    #[cold]
+    fn defer(&mut self, forward: &ForwardedWrite, reply_bytes: usize) -> Admission {
+        reached(Mark::WriteDeferred);
+        self.deferred_script = source_of(&forward.action).map(|source| (source.clone(), reply_bytes));
+        let ChannelPosition { coordinator, incarnation, number, .. } = forward.position;
+        self.outbox.defer_write(coordinator, incarnation, Awaited::Write(self.group, number), reply_bytes);
+        self.give_back(forward, ReturnReason::Busy)
+    }
+
+    /// About the weight of the reply to an action. A script is known only by an earlier run.
+    #[inline]
+    fn expected_reply_bytes(&self, action: &EntryAction) -> usize {
+        let state = self.shard.state();
+        match action {
+            EntryAction::Apply(write) => reply_estimate::of_write(state, write),
+            EntryAction::Atomic(transaction) => reply_estimate::of_steps(state, &transaction.steps),
+            EntryAction::Read(read) => {
+                EntryAction::decode_read(read).map_or(0, |read| reply_estimate::of_read(state, &read))
+            }
+            _ => match &self.deferred_script {
+                Some((source, bytes)) if source_of(action) == Some(source) => *bytes,
+                _ => 0,
+            },
+        }
+    }
+
     /// The decision about a write that accesses a locked key.
     fn blocked(&mut self, forward: &ForwardedWrite) -> Admission {
         if forward.series != Series::NONE && self.is_old() {
@@ -185,7 +223,14 @@ impl Admitter<'_> {
             reached(Mark::FollowerReturned);
             return self.give_back(forward, ReturnReason::Follows);
         }
+        let mut reply_bytes = self.expected_reply_bytes(&forward.action);
+        if self.lacks_room(forward, reply_bytes) {
+            return self.defer(forward, reply_bytes);
+        }
         if matches!(forward.action, EntryAction::Run(_)) && self.has_waited_long(forward, deadline) {
+            if let Some(bytes) = self.outbox.deferral_of_late_write(forward.position.coordinator) {
+                return self.defer(forward, bytes);
+            }
             reached(Mark::BusyRequestReturned);
             return self.give_back(forward, ReturnReason::Busy);
         }
@@ -225,6 +270,10 @@ impl Admitter<'_> {
                     reached(Mark::ScriptReturned);
                     return self.give_back(forward, ReturnReason::NeedsSequencer);
                 }
+                reply_bytes = ran.transaction.script.as_ref().map_or(0, |it| it.reply.weight_bytes());
+                if self.lacks_room(forward, reply_bytes) {
+                    return self.defer(forward, reply_bytes);
+                }
                 may_pass_limit = self.memory.is_limited() && ran.may_pass_memory_limit(program);
                 (Some(ran.transaction), Some(copy))
             }
@@ -263,6 +312,8 @@ impl Admitter<'_> {
             }
             Room::Exhausted => return Admission::OutOfMemory,
         }
+        let ChannelPosition { coordinator, number, .. } = forward.position;
+        self.outbox.promise_reply(coordinator, Some(self.group), number, reply_bytes);
         if let (None, Some(copy)) = (&replacement, &mut copy) {
             copy.follow(self.shard.state(), &forward.action);
         }
@@ -381,6 +432,12 @@ impl Admitter<'_> {
         self.outbox.send(to, message);
         Admission::Discard
     }
+}
+
+/// The source of the first script in an action.
+fn source_of(action: &EntryAction) -> Option<&Bytes> {
+    let EntryAction::Run(program) = action else { return None };
+    program.parts.iter().find_map(|part| if let Part::Script(it) = part { Some(&it.source) } else { None })
 }
 
 /// Whether an action is known to access a locked key. A script's keys are known only after its run.

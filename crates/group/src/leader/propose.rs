@@ -118,6 +118,7 @@ impl Group {
             work: 0,
             awaits_lock: false,
             discarded: Vec::new(),
+            deferred_script: None,
         });
         if let Some(admitter) = &mut admitter {
             admitter.closed.prune(admitter.shard.dedup());

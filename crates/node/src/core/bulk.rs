@@ -6,11 +6,13 @@
 //! groups of one follower. None of them can therefore starve another. A group at which the
 //! follower's requests wait gets every second turn, so that they need not wait for all groups to
 //! catch up.
+//!
+//! It also lets large replies from other nodes arrive only while the worker's clients have room.
 
 use crate::core::Core;
 use maps::SmallMap;
-use proto::ids::{CoordinatorId, GroupId, NodeId};
-use proto::peer::{Awaited, ParcelId, ParcelStep};
+use proto::ids::{ConnectionId, CoordinatorId, GroupId, Incarnation, NodeId};
+use proto::peer::{Awaited, BundleReply, ParcelId, ParcelStep};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use worker::network::parcels::{Arriving, Chunk};
@@ -47,6 +49,8 @@ pub(crate) struct BulkTurns {
     first_kind: usize,
     /// The large replies that this worker fetches, one from each node at a time.
     arriving: Arriving,
+    /// Whether room has appeared for one of them.
+    may_fetch: bool,
 }
 
 impl BulkTurns {
@@ -68,6 +72,9 @@ impl Core {
     pub(super) fn send_bulk(&mut self) {
         const KINDS: [fn(&mut Core); 4] =
             [Core::send_tentative, Core::send_missing_entries, Core::send_snapshots, Core::send_parcels];
+        if std::mem::take(&mut self.bulk.may_fetch) {
+            self.bulk.arriving.resume(self.env.facts.now.mono, &mut self.env.outputs.outbox);
+        }
         if !self.tentative.has_unsent()
             && self.bulk.lagging.is_empty()
             && !self.transfers.streams().is_sending()
@@ -111,11 +118,6 @@ impl Core {
                     self.sequencer.awaits(request) || is_own && self.coordinator.accept_offer(request);
                 arriving.offered(sender, id, is_awaited.then_some(request), now, outbox);
                 self.sequencer.wait_for_votes(&[request], now);
-                if let (Awaited::Read(read), true) = (request, is_awaited)
-                    && let Some(group) = self.coordinator.group_of_read(read)
-                {
-                    self.env.local_reads.note_large_reply(&self.env.facts, group);
-                }
             }
             ParcelStep::Chunk { total_bytes, offset, bytes } => {
                 let chunk = Chunk { offset: offset as usize, total_bytes: total_bytes as usize, bytes };
@@ -130,11 +132,94 @@ impl Core {
         }
     }
 
+    /// Takes room for another node's reply to a read. Returns false if it has deferred the read.
+    #[inline]
+    pub(super) fn admit_reply(
+        &mut self,
+        from: NodeId,
+        incarnation: Incarnation,
+        id: u64,
+        bytes: usize,
+    ) -> bool {
+        let outbox = &mut self.env.outputs.outbox;
+        if !outbox.room().is_large(bytes) {
+            return true;
+        }
+        let is_parcel = outbox.chunk_bytes_for(bytes).is_some();
+        if let Some(group) = self.coordinator.group_of_read(id) {
+            let cost_bytes = if is_parcel { usize::MAX } else { bytes };
+            self.env.local_reads.note_large_reply(&self.env.facts, group, cost_bytes);
+        }
+        // A parcel was fetched because there was room, and has taken it.
+        if is_parcel {
+            return true;
+        }
+        let has_room = self.coordinator.has_room_for_read(id, outbox.room().free_bytes());
+        if has_room {
+            outbox.room_mut().take(bytes);
+        } else {
+            self.coordinator.deferred(from, incarnation, Awaited::Read(id), bytes);
+        }
+        has_room
+    }
+
+    /// Takes room for another node's reply to a bundle. Returns false if it has deferred the legs.
+    pub(super) fn admit_bundle(&mut self, from: NodeId, reply: &BundleReply) -> bool {
+        let (room, bytes) = (self.env.outputs.outbox.room_mut(), reply.weight_bytes());
+        let Some(first) = reply.legs.first().filter(|_| room.is_large(bytes)) else { return true };
+        if self.coordinator.has_room_for_read(first.id, room.free_bytes()) {
+            room.take(bytes);
+            return true;
+        }
+        for leg in &reply.legs {
+            self.coordinator.deferred(
+                from,
+                reply.incarnation,
+                Awaited::Read(leg.id),
+                bytes / reply.legs.len(),
+            );
+        }
+        false
+    }
+
+    /// Records the frontend's room for replies, and fetches the parcels that have waited for it.
+    pub(super) fn report_reply_room(&mut self, bytes: usize) {
+        let outbox = &mut self.env.outputs.outbox;
+        let was_full = outbox.room().free_bytes() == 0;
+        outbox.room_mut().report(bytes);
+        self.bulk.may_fetch |= was_full && bytes > 0 && !self.bulk.arriving.is_empty();
+    }
+
+    /// The room that the frontend has last reported, less the replies since then.
+    #[inline]
+    pub fn reply_room(&self) -> usize {
+        self.env.outputs.outbox.room().reported_bytes()
+    }
+
+    /// The bytes of the large replies that this worker has for other nodes.
+    pub fn peer_reply_bytes(&self) -> usize {
+        self.env.outputs.outbox.peer_reply_bytes()
+    }
+
+    /// The connections whose requests wait for room for their replies.
+    pub fn connections_without_room(&self) -> BTreeSet<ConnectionId> {
+        self.coordinator.connections_without_room(self.bulk.arriving.unfetched())
+    }
+
+    /// Whether such a request can go on in the next flush.
+    #[inline]
+    pub(super) fn has_room_for_waiting(&self) -> bool {
+        self.bulk.may_fetch
+            || self.coordinator.can_release_deferred(self.env.outputs.outbox.room().free_bytes())
+    }
+
     /// Renews and drops large replies, and gives their requests time. Called once per tick.
     pub(super) fn tick_parcels(&mut self) {
         let now = self.env.facts.now.mono;
         let outbox = &mut self.env.outputs.outbox;
         outbox.expire_parcels(now);
+        outbox.room_mut().tick(self.env.memory.limit_bytes(), self.env.facts.layout.count(), now);
+        self.coordinator.tick_deferred(outbox);
         if !self.bulk.arriving.is_empty() {
             let is_awaited = |request| self.coordinator.awaits(request) || self.sequencer.awaits(request);
             let moving = self.bulk.arriving.tick(is_awaited, now, outbox);

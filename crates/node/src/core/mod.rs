@@ -186,6 +186,7 @@ impl Core {
                 // A leader gives up its lease when it is pumped.
                 env.replicas.dirty.extend(env.replicas.groups.keys().copied());
             }
+            Input::ReplyRoom { bytes } => self.report_reply_room(bytes),
             Input::WorkerBatch(batch) => self.receive_worker_batch(now, batch),
             Input::Change { .. } | Input::RecoverMetadata { .. } if !env.facts.layout.is_first() => {
                 env.outputs.outbox.pass_on(CoreId::FIRST, input)
@@ -370,7 +371,11 @@ impl Core {
     /// The latest moment at which the core needs an `Input::Tick`.
     pub fn next_deadline(&self) -> Mono {
         let env = &self.env;
-        if self.needs_lease_recheck() || self.agenda.has_postponed() || self.reads.has_forwarded() {
+        if self.needs_lease_recheck()
+            || self.agenda.has_postponed()
+            || self.reads.has_forwarded()
+            || self.has_room_for_waiting()
+        {
             return env.facts.now.mono;
         }
         let next = self.timers.next_deadline();

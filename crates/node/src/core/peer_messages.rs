@@ -180,11 +180,22 @@ impl Core {
             }
             Message::Parcel(id, step) => self.parcel_step(sender, id, step),
             Message::ReadBundle(bundle) => self.reads.queue_bundle(sender, bundle),
-            Message::BundleReply(reply) => self.coordinator.handle_bundle_reply(from, reply),
+            Message::BundleReply(reply) => {
+                if from == env.facts.me || self.admit_bundle(from, &reply) {
+                    self.coordinator.handle_bundle_reply(from, reply);
+                }
+            }
             reply @ Message::ReadReply { id: FIRST_READ_ID.., .. } => {
                 self.readiness.target_received(&env.facts, &env.replicas, &reply)
             }
+            Message::Deferred { incarnation, request, bytes } => {
+                self.coordinator.deferred(from, incarnation, request, bytes as usize)
+            }
             Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups } => {
+                if from != env.facts.me && !self.admit_reply(from, incarnation, id, outcome.weight_bytes()) {
+                    return;
+                }
+                let env = &self.env;
                 let joins = !env.facts.config.planted.is(Planted::ReadDoesNotJoinDots);
                 let observed = Session::new(seen, if joins { dots } else { Dots::NONE });
                 let answered = ReadReply { outcome, observed, state, age_ms, lookups };

@@ -16,7 +16,7 @@
 //!
 //! Invariant: a read takes the fast path only if the slow path would not make it wait. Anything
 //! doubtful takes the slow path: dots, tentative writes to its keys, an expiry, a locked key, a
-//! change after the node's cut, a large reply.
+//! change after the node's cut, much work, or a large reply without room.
 //!
 //! `tests/fast_paths.rs` compares the two paths. They differ in two harmless ways. A direct read
 //! draws no seed, so later commands make other random choices. And it does not update the
@@ -208,7 +208,7 @@ impl DirectReads {
             Some((direct, read)) if !ctx.facts.layout.has(direct.group) => {
                 self.ask_sibling(ctx.facts, (direct, read.clone()), (connection, request, body));
             }
-            Some((direct, read)) => match ctx.read_timed(direct, read) {
+            Some((direct, read)) => match ctx.read_timed(direct, read).filter(|it| ctx.take_room(it)) {
                 Some(found) => ctx.answer_directly(connection, request, body.wants_token, found),
                 None => self.take_slow_path(ctx.facts, ctx.coordinator, connection, request, body),
             },
@@ -231,6 +231,9 @@ impl DirectReads {
         assert!(self.are_open, "a burst needs the clock reading of the next flush");
         let (direct, read) = self.as_direct_read(ctx, connection, body)?;
         let found = ctx.read_directly(direct, read).ok()?;
+        if !ctx.take_room(&found) {
+            return None;
+        }
         reached(Mark::ReadAnsweredInBurst);
         let time = if found.session > direct.session { found.session } else { Timestamp::ZERO };
         ctx.coordinator.record_direct_read(connection, time, found.lookups, false);
@@ -334,7 +337,10 @@ impl DirectReads {
             ctx.outputs.outbox.post(CoreId(core), WorkerMessage::Reads(std::mem::take(&mut queue.unsent)));
         }
         for (core, reads) in std::mem::take(&mut self.from_siblings) {
-            let found = reads.iter().map(|(direct, read)| ctx.read_timed(*direct, read)).collect();
+            let found = reads
+                .iter()
+                .map(|(direct, read)| ctx.read_timed(*direct, read).filter(|it| ctx.take_room(it)))
+                .collect();
             ctx.outputs.outbox.post(core, WorkerMessage::ReadResults(found));
         }
     }
@@ -390,6 +396,22 @@ impl DirectReads {
 }
 
 impl ReadContext<'_> {
+    /// Takes room for a result. Without any, or while others wait for it, the read takes the slow
+    /// path, where it can wait.
+    #[inline]
+    fn take_room(&mut self, found: &DirectReadResult) -> bool {
+        let bytes = found.reply.weight_bytes();
+        let room = self.outputs.outbox.room_mut();
+        if !room.is_large(bytes) {
+            return true;
+        }
+        let has_room = room.free_bytes() > 0 && !self.coordinator.has_deferred();
+        if has_room {
+            room.take(bytes);
+        }
+        has_room
+    }
+
     fn answer_directly(
         &mut self,
         connection: ConnectionId,

@@ -20,7 +20,6 @@ use group::Replicas;
 use group::read_leases::{Penalties, Uncovered};
 use maps::{GroupMap, GroupSet};
 use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId};
-use proto::limits::MAX_VALUE_BYTES;
 use proto::peer::{GroupBits, LeaseGrants, LeaseRequests};
 use proto::status::{ForwardedReads, LocalReadsStatus};
 use proto::time::Mono;
@@ -30,8 +29,14 @@ use worker::network::Outbox;
 use worker::siblings::WorkerMessage;
 use worker::time::Clock;
 
-/// Fetching a large value costs more than many round trips, so its read counts as this many.
-const READS_PER_LARGE_REPLY: u32 = 10;
+/// Fetching a large value costs more than a round trip. So a read counts once more for each so many
+/// bytes of its reply, up to a limit.
+const BYTES_PER_READ: usize = 256 * 1024;
+const MAX_READS_PER_REPLY: usize = 10;
+
+fn extra_reads(reply_bytes: usize) -> u32 {
+    (reply_bytes / BYTES_PER_READ).min(MAX_READS_PER_REPLY) as u32
+}
 
 /// Whether leases are on, and this node follows the shard.
 #[inline]
@@ -67,14 +72,13 @@ impl LocalReads {
     #[inline]
     pub(crate) fn note_served(&mut self, id: GroupId, reply: &Reply) {
         self.served += 1;
-        let is_large = matches!(reply, Reply::Bulk(value) if value.len() > MAX_VALUE_BYTES);
-        self.note_reads(id, if is_large { READS_PER_LARGE_REPLY } else { 1 });
+        self.note_reads(id, 1 + if let Reply::Bulk(value) = reply { extra_reads(value.len()) } else { 0 });
     }
 
-    /// Counts a read whose reply is so large that this node fetches it in chunks.
-    pub(crate) fn note_large_reply(&mut self, facts: &Facts, id: GroupId) {
+    /// Counts a large reply from another node.
+    pub(crate) fn note_large_reply(&mut self, facts: &Facts, id: GroupId, bytes: usize) {
         if could_hold_lease(facts, id) {
-            self.note_reads(id, READS_PER_LARGE_REPLY);
+            self.note_reads(id, extra_reads(bytes));
         }
     }
 

@@ -44,6 +44,7 @@ mod hashes;
 mod json;
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod keys;
+mod listings;
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod lists;
 mod reply_size;
@@ -69,6 +70,7 @@ pub use flag::{Flag, NoOptions};
 pub use hashes::{HashRead, HashWrite};
 pub use json::{JsonChange, JsonEdit, JsonFormat, JsonProperty, JsonRead, JsonWrite};
 pub use keys::{ExpireCondition, ItemPart, KeyRead, KeySpaceRead, KeyWrite, TtlUnit, TypeFilter};
+pub use listings::Listing;
 pub use lists::{End, ListRead, ListWrite};
 pub use scope::{
     ReadScope, WriteScope, has_keys, keys_of_read, keys_of_step, keys_of_write, scope_of, single_key,

@@ -33,15 +33,17 @@ impl Command {
 }
 
 impl Write {
+    /// Whether the request alone bounds the size of the reply.
     #[inline]
-    fn has_small_reply(&self) -> bool {
+    pub fn has_small_reply(&self) -> bool {
         for_type!(Write, self, write => write.has_small_reply())
     }
 }
 
 impl Read {
+    /// Whether the request alone bounds the size of the reply.
     #[inline]
-    fn has_small_reply(&self) -> bool {
+    pub fn has_small_reply(&self) -> bool {
         for_type!(Read, self, read => read.has_small_reply())
     }
 }

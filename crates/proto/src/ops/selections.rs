@@ -87,6 +87,8 @@ pub enum SelectionRead {
     Sorted { key: Bytes, query: Box<SortQuery> },
     /// GEOPOS.
     Positions { key: Bytes, members: Vec<Bytes> },
+    /// A read of any collection, whose reply may be encoded for its client.
+    Encoded { key: Bytes, listing: super::Listing, is_resp3: bool },
 }
 
 impl GeoQuery {
@@ -153,6 +155,7 @@ impl SelectionRead {
             | SelectionRead::Hashes { key, .. }
             | SelectionRead::Distance { key, .. }
             | SelectionRead::GeoSearch { key, .. }
+            | SelectionRead::Encoded { key, .. }
             | SelectionRead::Sorted { key, .. } => key,
         }
     }
@@ -166,6 +169,7 @@ impl SelectionRead {
             | SelectionRead::Distance { .. }
             | SelectionRead::GeoSearch { .. }
             | SelectionRead::Sorted { .. }
+            | SelectionRead::Encoded { .. }
             | SelectionRead::Positions { .. } => ReadScope::one(self.key()),
         }
     }
@@ -178,6 +182,7 @@ impl SelectionRead {
             SelectionRead::Distance { first, second, .. } => first.len() + second.len(),
             SelectionRead::GeoSearch { query, .. } => query.payload_bytes(),
             SelectionRead::Sorted { query, .. } => query.payload_bytes(),
+            SelectionRead::Encoded { key, listing, .. } => return listing.as_read(key).weight_bytes(),
         };
         self.key().len() + arguments
     }
@@ -189,6 +194,7 @@ impl SelectionRead {
             | SelectionRead::Distance { .. }
             | SelectionRead::GeoSearch { .. }
             | SelectionRead::Sorted { .. }
+            | SelectionRead::Encoded { .. }
             | SelectionRead::Positions { .. } => false,
         }
     }

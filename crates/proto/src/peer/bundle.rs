@@ -70,6 +70,13 @@ pub struct BundleReply {
     pub values: Vec<Option<Bytes>>,
 }
 
+impl BundleReply {
+    /// About the bytes of its values.
+    pub fn weight_bytes(&self) -> usize {
+        self.values.iter().flatten().map(|value| value.len() + 2).sum()
+    }
+}
+
 /// The result of one leg, without its values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LegResult {

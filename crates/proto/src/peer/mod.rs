@@ -633,4 +633,14 @@ pub enum Message {
     LeasesGranted(LeaseGrants),
     /// A step in the transfer of a large reply.
     Parcel(ParcelId, ParcelStep),
+    /// The sender has no room for the reply to a read, or returns a write for that reason. The
+    /// coordinator sends the request again in its turn.
+    Deferred {
+        /// The coordinator's incarnation.
+        incarnation: Incarnation,
+        /// The request.
+        request: Awaited,
+        /// About how large its reply is.
+        bytes: u64,
+    },
 }

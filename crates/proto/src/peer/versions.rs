@@ -42,6 +42,10 @@ impl Versions {
     /// The first version in which a success means that a request was applied, and an error that
     /// nothing was, also at a limit, with a request ID and at an expiry.
     pub const EXACT_REPLIES: u8 = 17;
+    /// The first version with `Message::Deferred`.
+    pub const DEFERRED_REPLIES: u8 = 17;
+    /// The first version with `SelectionRead::Encoded`.
+    pub const ENCODED_LISTINGS: u8 = 17;
 
     // Every peer supports the following versions. Logs may have entries from before them, and those
     // keep their effect.

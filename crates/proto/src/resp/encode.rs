@@ -11,7 +11,7 @@ use super::Version;
 use crate::limits::MAX_INLINE_BYTES;
 use crate::values::reply::Reply;
 use crate::values::score::{double_to_text, shortest_text};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 /// The receiver of the bytes.
 #[derive(Clone, Copy, PartialEq)]
@@ -21,6 +21,102 @@ enum Dialect {
     /// RESP3 with three differences. The coordinator may have to pass the reply to a RESP2 client,
     /// so variants that look the same in RESP3 must stay distinct.
     Peer,
+}
+
+impl Dialect {
+    fn of(version: Version) -> Dialect {
+        match version {
+            Version::Resp2 => Dialect::Resp2,
+            Version::Resp3 => Dialect::Resp3,
+        }
+    }
+}
+
+/// The variant of [`Reply`] that a [`ListingEncoder`] stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Container {
+    /// [`Reply::Array`].
+    Array,
+    /// [`Reply::Set`].
+    Set,
+    /// [`Reply::Map`].
+    Map,
+    /// [`Reply::Pairs`].
+    Pairs,
+}
+
+impl Container {
+    /// The type byte and the number in the header of one with so many items.
+    #[inline]
+    fn header(self, items: usize, dialect: Dialect) -> (u8, i64) {
+        match (self, dialect) {
+            (Container::Array, _) | (Container::Set, Dialect::Resp2) => (b'*', length(items)),
+            (Container::Set, _) => (b'~', length(items)),
+            (Container::Map | Container::Pairs, Dialect::Resp2) => (b'*', length(2 * items)),
+            (Container::Map, _) => (b'%', length(items)),
+            (Container::Pairs, Dialect::Resp3) => (b'*', length(items)),
+            (Container::Pairs, Dialect::Peer) => (PEER_PAIRS, length(items)),
+        }
+    }
+
+    #[inline]
+    fn open(self, items: usize, dialect: Dialect, out: &mut BytesMut) {
+        let (kind, number) = self.header(items, dialect);
+        header(kind, number, out);
+    }
+}
+
+/// The longest header line.
+const HEADER_BYTES: usize = 24;
+
+/// Encodes the elements of a collection for a client, without a [`Reply`] for each.
+#[derive(Debug)]
+pub struct ListingEncoder {
+    /// It begins with room for the header, because the number of items is known only at the end.
+    out: BytesMut,
+    container: Container,
+    version: Version,
+    items: usize,
+}
+
+impl ListingEncoder {
+    /// An empty listing.
+    pub fn new(container: Container, version: Version) -> ListingEncoder {
+        let mut out = BytesMut::with_capacity(512);
+        out.put_bytes(0, HEADER_BYTES);
+        ListingEncoder { out, container, version, items: 0 }
+    }
+
+    /// Begins an item with this string.
+    #[inline]
+    pub fn item(&mut self, text: &[u8]) {
+        self.items += 1;
+        if self.container == Container::Pairs && self.version == Version::Resp3 {
+            self.out.put_slice(b"*2\r\n");
+        }
+        bulk(text, &mut self.out);
+    }
+
+    /// Completes a pair with a string.
+    #[inline]
+    pub fn value(&mut self, text: &[u8]) {
+        bulk(text, &mut self.out);
+    }
+
+    /// Completes a pair with a number.
+    pub fn score(&mut self, score: f64) {
+        encode(&Reply::Double(score), self.version, &mut self.out);
+    }
+
+    /// The whole reply.
+    pub fn finish(mut self) -> Bytes {
+        let (kind, number) = self.container.header(self.items, Dialect::of(self.version));
+        let mut text = [0; HEADER_BYTES];
+        let line = header_line(kind, number, &mut text);
+        self.out.advance(HEADER_BYTES - line.len());
+        self.out[..line.len()].copy_from_slice(line);
+        self.out.freeze()
+    }
 }
 
 /// The type byte of `Reply::Pairs` between nodes. No RESP version uses it.
@@ -38,11 +134,7 @@ pub(crate) fn shortened_line(text: &str) -> &str {
 
 /// Appends the reply's bytes.
 pub fn encode(reply: &Reply, version: Version, out: &mut BytesMut) {
-    let dialect = match version {
-        Version::Resp2 => Dialect::Resp2,
-        Version::Resp3 => Dialect::Resp3,
-    };
-    put(reply, dialect, out);
+    put(reply, Dialect::of(version), out);
 }
 
 fn put(reply: &Reply, dialect: Dialect, out: &mut BytesMut) {
@@ -61,20 +153,13 @@ fn put(reply: &Reply, dialect: Dialect, out: &mut BytesMut) {
         Reply::Error(text) | Reply::Abort(text) => line(b'-', shortened_line(text), out),
         Reply::Array(items) => sequence(b'*', items, dialect, out),
         Reply::Push(items) => sequence(if resp2 { b'*' } else { b'>' }, items, dialect, out),
-        Reply::Set(items) => sequence(if resp2 { b'*' } else { b'~' }, items, dialect, out),
+        Reply::Set(items) => sequence(Container::Set.header(items.len(), dialect).0, items, dialect, out),
         Reply::Map(items) => {
-            match dialect {
-                Dialect::Resp2 => header(b'*', length(items.len() * 2), out),
-                Dialect::Resp3 | Dialect::Peer => header(b'%', length(items.len()), out),
-            }
+            Container::Map.open(items.len(), dialect, out);
             pairs(items, false, dialect, out);
         }
         Reply::Pairs(items) => {
-            match dialect {
-                Dialect::Resp2 => header(b'*', length(items.len() * 2), out),
-                Dialect::Resp3 => header(b'*', length(items.len()), out),
-                Dialect::Peer => header(PEER_PAIRS, length(items.len()), out),
-            }
+            Container::Pairs.open(items.len(), dialect, out);
             pairs(items, dialect == Dialect::Resp3, dialect, out);
         }
         Reply::ByKey(items) => {

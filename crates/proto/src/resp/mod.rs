@@ -20,8 +20,8 @@ mod request;
 
 pub use decode::{DecodeError, ReplyDecoder, decode_reply, decode_reply_exact};
 pub(crate) use encode::header_line;
+pub use encode::{Container, ListingEncoder, encode, encode_for_peer, encode_to_bytes};
 pub(crate) use encode::{MAX_LINE_BYTES, shortened_line};
-pub use encode::{encode, encode_for_peer, encode_to_bytes};
 pub use look_ahead::first_arguments;
 pub use request::{ProtocolError, RequestDecoder};
 

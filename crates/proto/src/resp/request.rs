@@ -97,9 +97,9 @@ impl RequestDecoder {
         self.too_long.is_some()
     }
 
-    /// The announced length of the argument that is arriving, if that is a large value.
-    pub fn awaited_large_bytes(&self) -> Option<usize> {
-        self.bulk_bytes.filter(|bytes| *bytes > MAX_ARGUMENT_BYTES && !self.is_discarding())
+    /// The announced length of the argument that is arriving, unless it is discarded.
+    pub fn awaited_bytes(&self) -> Option<usize> {
+        if self.is_discarding() { None } else { self.bulk_bytes }
     }
 
     /// The next whole command, never empty. `None` means that more bytes are needed.

@@ -3,7 +3,7 @@
 //! As in Redis, the memory *used* is what `maxmemory` limits, and the *RSS* is that of the process.
 
 use super::cluster_settings;
-use crate::connection::buffers::Buffers;
+use crate::budgets::Buffers;
 use crate::state::context::Shared;
 use crate::{Host, NodeFigures, Resident};
 use node::Core;
@@ -33,7 +33,7 @@ pub(super) fn info(node: &NodeFigures, core: &Core, shared: &Shared) -> Vec<Stri
         ("used_memory_request_ids", parts.request_ids),
         ("used_memory_other", parts.other),
         ("used_memory_lua", 0),
-        ("mem_clients_normal", (shared.buffers.requests.bytes() + shared.buffers.replies.bytes()) as u64),
+        ("mem_clients_normal", (shared.buffers.requests.bytes() + shared.buffers.reply_bytes()) as u64),
         ("number_of_cached_scripts", shared.scripts.count() as u64),
         ("lazyfree_pending_objects", 0),
     ];
@@ -72,7 +72,7 @@ pub(crate) fn stats(status: &Status, host: &dyn Host, buffers: &Buffers) -> Repl
     let fields = [
         ("peak.allocated", number(peak)),
         ("total.allocated", number(used)),
-        ("clients.normal", number((buffers.requests.bytes() + buffers.replies.bytes()) as u64)),
+        ("clients.normal", number((buffers.requests.bytes() + buffers.reply_bytes()) as u64)),
         ("lua.caches", number(parts.scripts)),
         ("overhead.total", number(used - dataset)),
         ("keys.count", number(keys)),

@@ -8,10 +8,11 @@
 //! blocked client. If that input exceeds its limit, the command ends with an error.
 
 use super::waiting::Wait;
-use super::{Awaited, Connection, SMALL_BYTES};
-use crate::limits::MAX_CONNECTION_REQUEST_BYTES;
+use super::{Awaited, Connection};
+use crate::limits::{MAX_CONNECTION_REQUEST_BYTES, MIN_BLOCKED_INPUT_BYTES};
 use bytes::Bytes;
 use proto::ids::RequestId;
+use proto::limits::MAX_SMALL_BYTES;
 use proto::request::error::{ErrorKind, Failure};
 use proto::request::outcome::Outcome;
 use proto::values::reply::Reply;
@@ -49,6 +50,12 @@ impl Connection {
         self.blocked().is_some()
     }
 
+    /// The request bytes that it may hold without a reservation.
+    #[inline]
+    pub(crate) fn unreserved_bytes(&self) -> usize {
+        if self.is_blocked() { MAX_SMALL_BYTES + MIN_BLOCKED_INPUT_BYTES } else { MAX_SMALL_BYTES }
+    }
+
     /// Its arguments.
     pub(crate) fn blocking_command(&self) -> Option<&[Bytes]> {
         self.blocked().map(|blocked| &blocked.command[..]).filter(|words| !words.is_empty())
@@ -79,7 +86,7 @@ impl Connection {
     /// whether it has. `is_full`: the node's request budget is exhausted.
     pub(crate) fn overflows(&mut self, is_full: bool) -> bool {
         let bytes = self.input.unparsed_bytes();
-        let overflows = bytes >= MAX_CONNECTION_REQUEST_BYTES || bytes > SMALL_BYTES && is_full;
+        let overflows = bytes >= MAX_CONNECTION_REQUEST_BYTES || bytes > MIN_BLOCKED_INPUT_BYTES && is_full;
         if overflows && let Some(blocked) = self.blocked_mut() {
             blocked.interruption.get_or_insert(Interruption::Overflow);
         }

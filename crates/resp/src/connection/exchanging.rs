@@ -3,6 +3,7 @@
 use super::Connection;
 use super::stream::{ClientSide, Inflow};
 use crate::exchange::Exchange;
+use crate::limits::MAX_EXCHANGE_REPLY_BYTES;
 use bytes::BytesMut;
 use proto::time::Mono;
 
@@ -11,6 +12,7 @@ impl Connection {
     pub(crate) fn begin_exchange(&mut self, exchange: Exchange, commands: BytesMut, now: Mono) {
         self.exchange = Some(Box::new(exchange));
         self.inflow = Inflow::Ended;
+        self.unread_allowance = MAX_EXCHANGE_REPLY_BYTES;
         self.input = super::InputBuffer::of(commands, now);
     }
 
@@ -34,7 +36,8 @@ impl Connection {
     pub(crate) fn end_exchange(self) {
         let is_interrupted = !self.pipeline.is_empty() || self.session.transaction.deferred.is_some();
         if let Some(exchange) = self.exchange {
-            exchange.end(self.out.into_bytes(), is_interrupted);
+            let counted = self.pipeline.budget().count(self.out.len_bytes());
+            exchange.end(self.out.into_bytes(), counted, is_interrupted);
         }
     }
 }

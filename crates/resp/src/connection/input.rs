@@ -3,10 +3,10 @@
 //! Invariants: `arrivals` has a time for each buffered byte. Only a large value itself keeps the
 //! memory that it has arrived in.
 
-use super::{READ_PER_TURN_BYTES, SMALL_BYTES};
+use super::READ_PER_TURN_BYTES;
 use bytes::{Bytes, BytesMut};
 use proto::commands::{Row, resolve};
-use proto::limits::MAX_ARGUMENT_BYTES;
+use proto::limits::{MAX_ARGUMENT_BYTES, MAX_KEY_BYTES};
 use proto::resp::{ProtocolError, RequestDecoder};
 use proto::time::Mono;
 use proto::values::reply::Reply;
@@ -18,15 +18,6 @@ const SAME_ARRIVAL: Duration = Duration::from_millis(5);
 
 /// The buffer of a large value gets its final size once one of so many parts has arrived.
 const PARTS_OF_VALUE: usize = 8;
-
-/// A large argument of which the beginning has arrived.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ArrivingValue {
-    /// Where it begins in the connection's input.
-    pub offset: u64,
-    /// Its announced length.
-    pub bytes: usize,
-}
 
 /// A command that was parsed but has not started.
 #[derive(Debug)]
@@ -79,9 +70,8 @@ pub(super) struct InputBuffer {
     arrivals: VecDeque<(usize, Mono)>,
     /// Total bytes that the decoder has consumed. `head` ends at this offset.
     taken: u64,
-    /// Bytes of the incomplete command, which the decoder holds, and when it began.
+    /// Bytes of the incomplete command, which the decoder holds.
     partial_bytes: usize,
-    partial_since: Mono,
     /// The next command.
     pub(super) head: Option<ParsedCommand>,
 }
@@ -93,7 +83,7 @@ impl InputBuffer {
 
     /// Appends bytes. Unless `is_timed`, they count as having arrived with the earlier ones.
     pub(super) fn push(&mut self, bytes: &[u8], is_timed: bool, now: Mono) {
-        if let Some(value_bytes) = self.decoder.awaited_large_bytes() {
+        if let Some(value_bytes) = self.decoder.awaited_bytes().filter(|bytes| *bytes > MAX_ARGUMENT_BYTES) {
             self.make_room_for(value_bytes);
         }
         self.bytes.extend_from_slice(bytes);
@@ -115,12 +105,11 @@ impl InputBuffer {
         }
     }
 
-    /// The large argument that is arriving. A length that was only announced does not count.
-    #[inline]
-    pub(super) fn arriving_value(&self) -> Option<ArrivingValue> {
-        let bytes = self.decoder.awaited_large_bytes()?;
-        (self.partial_bytes + self.bytes.len() > SMALL_BYTES)
-            .then_some(ArrivingValue { offset: self.taken, bytes })
+    /// How many bytes the argument that is arriving still lacks, with its line end.
+    pub(super) fn missing_bytes(&self) -> usize {
+        self.decoder
+            .awaited_bytes()
+            .map_or(0, |bytes| (bytes + "\r\n".len()).saturating_sub(self.bytes.len()))
     }
 
     /// Parses the next command unless one is already parsed. Returns false if more input is needed.
@@ -131,9 +120,6 @@ impl InputBuffer {
         }
         let before = self.bytes.len();
         let decoded = self.decoder.decode(&mut self.bytes);
-        if self.partial_bytes == 0 {
-            self.partial_since = now;
-        }
         let used = before - self.bytes.len();
         self.taken += used as u64;
         self.examined = 0;
@@ -211,9 +197,9 @@ impl InputBuffer {
         self.bytes.len() + self.head.as_ref().map_or(0, |head| head.bytes)
     }
 
-    /// The parsed bytes of an incomplete command, and when it began.
-    pub(super) fn partial(&self) -> (usize, Mono) {
-        (self.partial_bytes, self.partial_since)
+    /// The parsed bytes of an incomplete command.
+    pub(super) fn partial_bytes(&self) -> usize {
+        self.partial_bytes
     }
 
     pub(super) fn taken(&self) -> u64 {
@@ -225,7 +211,7 @@ impl InputBuffer {
 #[cold]
 fn detach_from_large_values(argv: &mut [Bytes]) {
     let rest = argv.iter_mut().skip_while(|argument| argument.len() <= MAX_ARGUMENT_BYTES);
-    for argument in rest.filter(|argument| argument.len() <= SMALL_BYTES) {
+    for argument in rest.filter(|argument| argument.len() <= MAX_KEY_BYTES) {
         *argument = Bytes::copy_from_slice(argument);
     }
 }

@@ -36,7 +36,7 @@ impl Connection {
             session.transaction.waiting().map_or(-1, |count| count as i64),
             session.transaction.watched(),
             self.input.unparsed_bytes(),
-            self.input.partial().0,
+            self.input.partial_bytes(),
             self.out.len_bytes(),
             self.reply_bytes().div_ceil(REPLY_BLOCK_BYTES),
             self.reply_bytes(),

@@ -9,14 +9,12 @@
 //! * `pipeline`: commands in flight. `replies`: converts their outcomes to replies.
 //! * `reply_buffer`: encoded replies. `broadcast`: encoded messages that clients share. `corking`:
 //!   batches the writes of pipelined replies.
-//! * `buffers`: node-wide accounts of request and reply bytes.
 //! * `listing`: its line in CLIENT LIST. `exchanging`: how one for an HTTP request differs.
 //! * `rejected`: the effect of a rejected command on those pipelined after it.
 //! * `table`: all connections of a worker.
 
 pub(super) mod blocked;
 pub(super) mod broadcast;
-pub(super) mod buffers;
 pub(super) mod corking;
 pub(super) mod dispatch;
 mod exchanging;
@@ -39,16 +37,16 @@ pub(crate) use session::{ReplyMode, Session};
 pub(crate) use waiting::Awaited;
 
 use crate::admission::port::Port;
+use crate::budgets::ReplyBudget;
 use crate::exchange::Exchange;
 use crate::failover::Usage;
-use crate::large::LargeReplies;
-use crate::limits::{MAX_CONNECTION_REQUEST_BYTES, MAX_CONNECTION_UNREAD_BYTES};
+use crate::limits::{MAX_CONNECTION_REQUEST_BYTES, MAX_EXCHANGE_REPLY_BYTES, MIN_EXCHANGE_REPLY_BYTES};
 use crate::security::ClientCertificate;
 use crate::state::command_stats::ErrorCounts;
 use bytes::Bytes;
 use core::net::SocketAddr;
 use dispatch::CommandMeta;
-use input::{ArrivingValue, InputBuffer};
+use input::InputBuffer;
 use instruments::Planted;
 use pipeline::{Pending, Pipeline, Popped};
 use proto::ids::{ConnectionId, RequestId};
@@ -62,8 +60,6 @@ use std::time::Duration;
 use stream::{ClientSide, Inflow, Phase};
 use waiting::Wait;
 
-/// Bytes that any connection may buffer, even when the node's budget is exhausted.
-pub(crate) const SMALL_BYTES: usize = 64 * 1024;
 /// Bytes read from one connection before the others have their turn.
 pub(crate) const READ_PER_TURN_BYTES: usize = 256 * 1024;
 
@@ -165,7 +161,7 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// A connection that has sent nothing yet.
-    pub(crate) fn new(id: ConnectionId, peer: Peer, large_replies: LargeReplies, now: Mono) -> Connection {
+    pub(crate) fn new(id: ConnectionId, peer: Peer, budget: ReplyBudget, now: Mono) -> Connection {
         Connection {
             id,
             session: Session { consistency: peer.port.consistency, ..Session::default() },
@@ -178,11 +174,11 @@ impl Connection {
             usage: Usage::default(),
             exchange: None,
             input: InputBuffer::default(),
-            pipeline: Pipeline::new(large_replies),
+            pipeline: Pipeline::new(budget),
             out: ReplyBuffer::default(),
             queues: 0,
             accounted: ConnectionLoad::default(),
-            unread_allowance: MAX_CONNECTION_UNREAD_BYTES,
+            unread_allowance: usize::MAX,
             corked_until: None,
             opened: now,
             progressed: now,
@@ -249,7 +245,7 @@ impl Connection {
     /// Request bytes that it holds: unparsed, partly parsed, queued and in flight.
     pub(crate) fn request_bytes(&self) -> usize {
         let queued = self.session.transaction.bytes();
-        self.input.ahead_bytes() + self.input.partial().0 + queued + self.pipeline.request_bytes
+        self.input.ahead_bytes() + self.input.partial_bytes() + queued + self.pipeline.request_bytes
     }
 
     /// Those that were read ahead.
@@ -262,27 +258,20 @@ impl Connection {
         self.out.len_bytes() + self.pipeline.held_reply_bytes
     }
 
-    /// The part of them that is in large values, which have their own limits.
-    pub(crate) fn large_reply_bytes(&self) -> usize {
-        self.out.large_bytes() + self.pipeline.held_large_bytes()
-    }
-
-    /// The other part.
+    /// The part of them that is not in large values.
     pub(crate) fn ordinary_reply_bytes(&self) -> usize {
-        self.reply_bytes() - self.large_reply_bytes()
+        self.reply_bytes() - self.out.large_bytes() - self.pipeline.held_large_bytes()
     }
 
-    /// The large argument that is arriving, if its command can still start.
-    #[inline]
-    pub(crate) fn arriving_value(&self) -> Option<ArrivingValue> {
-        let value = self.input.arriving_value()?;
-        if self.is_closing() { None } else { Some(value) }
+    /// How many bytes the argument that is arriving still lacks.
+    pub(crate) fn missing_bytes(&self) -> usize {
+        self.input.missing_bytes()
     }
 
-    /// The parsed bytes of the next command and of the open transaction, if they can still start.
-    pub(crate) fn unfinished_bytes(&self) -> usize {
-        let parsed_bytes = self.input.partial().0 + self.head().map_or(0, |head| head.bytes);
-        if self.is_closing() { 0 } else { parsed_bytes + self.session.transaction.bytes() }
+    /// Whether nothing happens on it until its client sends or reads more.
+    pub(crate) fn awaits_client(&self) -> bool {
+        let is_unread = self.out.len_bytes() >= self.unread_allowance;
+        self.is_blocked() || is_unread || self.is_idle() && !self.is_readable()
     }
 
     /// All bytes that were read from it.
@@ -309,7 +298,11 @@ impl Connection {
 
     /// Ends its turn. From now on it may leave this many reply bytes unread.
     pub(crate) fn end_turn(&mut self, unread_allowance: usize, now: Mono) {
-        self.unread_allowance = unread_allowance;
+        self.unread_allowance = if self.is_exchange() {
+            unread_allowance.clamp(MIN_EXCHANGE_REPLY_BYTES, MAX_EXCHANGE_REPLY_BYTES)
+        } else {
+            unread_allowance
+        };
         if self.pace == Pace::Stalled {
             self.progressed = now;
         }
@@ -483,9 +476,15 @@ impl Connection {
     /// Appends the reply to a read in a burst, which arrived at this time, after the replies still
     /// pending. Returns the length of the reply.
     #[inline]
-    pub(crate) fn reply_in_burst(&mut self, reply: Reply, arrived: Mono, now: Mono) -> usize {
+    pub(crate) fn reply_in_burst(
+        &mut self,
+        reply: Reply,
+        is_encoded: bool,
+        arrived: Mono,
+        now: Mono,
+    ) -> usize {
         self.progressed = now;
-        self.pipeline.push_finished(reply, self.session.version, arrived, &mut self.out)
+        self.pipeline.push_finished(reply, is_encoded, self.session.version, arrived, &mut self.out)
     }
 
     /// Appends a message that other connections may get too, after the replies still pending.

@@ -9,18 +9,18 @@
 
 use super::replies::{ReplyShape, reply_to};
 use super::reply_buffer::{BY_REFERENCE_BYTES, ReplyBuffer};
+use crate::budgets::ReplyBudget;
 use crate::calls::InnerCalls;
 use crate::commands::functions::Listing;
 use crate::commands::{dump_restore, node_scope};
-use crate::large::LargeReplies;
-use crate::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
+use crate::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_PIPELINE_DEPTH, MAX_REPLY_BYTES};
 use crate::state::slow_log::Spent;
 use bytes::{Buf, Bytes, BytesMut};
 use observe::metrics::OutcomeClass;
 use proto::acl::Rights;
 use proto::commands::{Meta, Row, table};
 use proto::ids::{NodeId, RequestId, Slot};
-use proto::limits::{MAX_ARGUMENT_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_ARGUMENT_BYTES, MAX_SMALL_BYTES};
 use proto::request::error::{ErrorKind, Failure};
 use proto::request::level::Level;
 use proto::request::outcome::{Achieved, Outcome};
@@ -71,7 +71,7 @@ pub(crate) struct Pending {
     trailing_bytes: usize,
     /// For EXEC, the bytes of the commands in its transaction.
     queued_bytes: u32,
-    /// The bytes of its reply that count in `LargeReplies`.
+    /// The bytes of its reply that count in `ReplyBudget`.
     large_bytes: u32,
 }
 
@@ -81,6 +81,8 @@ pub(crate) enum ReplyTransform {
     /// No conversion.
     #[default]
     Unchanged,
+    /// A string is a listing that the replica has encoded (`proto::ops::Listing`).
+    Encoded,
     /// Returns this reply instead.
     Replace(Reply),
     /// Builds the reply of EXEC. Both lists have positions in that reply.
@@ -268,9 +270,9 @@ pub(crate) struct Pipeline {
     pub request_bytes: usize,
     /// Bytes of completed replies that wait for an earlier one.
     pub held_reply_bytes: usize,
-    /// The part of them that counts in `large_replies`.
+    /// The part of them that counts in `budget`.
     held_large_bytes: usize,
-    large_replies: LargeReplies,
+    budget: ReplyBudget,
     /// When its commands last waited in the input buffer for replicas to catch up.
     pub lagged: Range<Mono>,
     /// The arrival time of the command whose reply was written last.
@@ -284,7 +286,7 @@ pub(crate) struct Pipeline {
 }
 
 impl Pipeline {
-    pub(crate) fn new(large_replies: LargeReplies) -> Pipeline {
+    pub(crate) fn new(budget: ReplyBudget) -> Pipeline {
         Pipeline {
             waiting: VecDeque::new(),
             first: 1,
@@ -292,7 +294,7 @@ impl Pipeline {
             request_bytes: 0,
             held_reply_bytes: 0,
             held_large_bytes: 0,
-            large_replies,
+            budget,
             lagged: Range::default(),
             last_started: None,
             in_window: 0,
@@ -300,6 +302,10 @@ impl Pipeline {
             usual_reply_bytes: 0,
             encoded: BytesMut::new(),
         }
+    }
+
+    pub(super) fn budget(&self) -> &ReplyBudget {
+        &self.budget
     }
 
     /// Whether nothing is in flight.
@@ -335,7 +341,7 @@ impl Pipeline {
             .then_some(RequestId(self.first))
     }
 
-    /// The part of `held_reply_bytes` that counts in `LargeReplies`.
+    /// The part of `held_reply_bytes` that counts in `ReplyBudget`.
     pub(crate) fn held_large_bytes(&self) -> usize {
         self.held_large_bytes
     }
@@ -414,26 +420,26 @@ impl Pipeline {
     pub(crate) fn push_finished(
         &mut self,
         mut reply: Reply,
+        is_encoded: bool,
         version: Version,
         started: Mono,
         out: &mut ReplyBuffer,
     ) -> usize {
-        let (weight, large_bytes) = admit(&mut reply, &self.large_replies, || true).unwrap_or_default();
+        let (weight, large_bytes) = admit(&mut reply, &self.budget, || true).unwrap_or_default();
         match self.waiting.back_mut() {
             None => {
                 let before_bytes = out.len_bytes();
-                if large_bytes > 0 {
-                    out.push_large(&reply, version)
-                } else {
-                    out.push(&reply, version)
-                }
+                write(&reply, is_encoded, large_bytes > 0, version, out);
                 self.last_started = Some(started);
                 out.len_bytes() - before_bytes
             }
             Some(last) if weight < BY_REFERENCE_BYTES => {
                 let before_bytes = self.encoded.len();
                 out.count_error(&reply);
-                encode(&reply, version, &mut self.encoded);
+                match &reply {
+                    Reply::Bulk(listing) if is_encoded => self.encoded.extend_from_slice(listing),
+                    _ => encode(&reply, version, &mut self.encoded),
+                }
                 let bytes = self.encoded.len() - before_bytes;
                 last.trailing_bytes += bytes;
                 self.held_reply_bytes += bytes;
@@ -444,6 +450,9 @@ impl Pipeline {
                 self.held_large_bytes += large_bytes;
                 if let Some(last) = self.waiting.back_mut() {
                     last.large_bytes = large_bytes as u32;
+                    if is_encoded {
+                        last.transform = ReplyTransform::Encoded;
+                    }
                 }
                 weight
             }
@@ -498,11 +507,10 @@ impl Pipeline {
         };
         if let Outcome::Done { reply, .. } = &mut outcome {
             let only_reads = || table()[pending.row].flags.contains(&"readonly");
-            let (weight, large_bytes) =
-                admit(reply, &self.large_replies, only_reads).unwrap_or_else(|failure| {
-                    outcome = Outcome::Failed(failure);
-                    (0, 0)
-                });
+            let (weight, large_bytes) = admit(reply, &self.budget, only_reads).unwrap_or_else(|failure| {
+                outcome = Outcome::Failed(failure);
+                (0, 0)
+            });
             pending.large_bytes = large_bytes as u32;
             self.held_large_bytes += large_bytes;
             self.held_reply_bytes += weight;
@@ -528,13 +536,10 @@ impl Pipeline {
         };
         self.held_reply_bytes -= weight;
         self.held_large_bytes -= front.large_bytes as usize;
+        let is_encoded = matches!(front.transform, ReplyTransform::Encoded);
         let left = match answer {
-            Answer::Reply(reply) if front.large_bytes > 0 => {
-                out.push_large(&reply, front.version);
-                Popped::Local
-            }
             Answer::Reply(reply) => {
-                out.push(&reply, front.version);
+                write(&reply, is_encoded, front.large_bytes > 0, front.version, out);
                 Popped::Local
             }
             Answer::Outcome { outcome, achieved } => {
@@ -544,15 +549,14 @@ impl Pipeline {
                 };
                 let execution = outcome.execution();
                 let (reply, class) = reply_to(outcome, &achieved, front.shape);
+                let is_unchanged = is_encoded || matches!(front.transform, ReplyTransform::Unchanged);
                 let mut reply = std::mem::take(&mut front.transform).apply(reply);
                 let before_bytes = out.len_bytes();
                 // The transform may have built a new value, as it does for DUMP.
-                let is_large = front.large_bytes > 0
-                    && self.large_replies.share_in(&mut reply).is_some_and(|bytes| bytes > 0);
-                match (front.is_silent, is_large) {
-                    (true, _) => {}
-                    (false, true) => out.push_large(&reply, front.version),
-                    (false, false) => out.push(&reply, front.version),
+                let is_large =
+                    front.large_bytes > 0 && (is_unchanged || self.budget.share_in(&mut reply) > 0);
+                if !front.is_silent {
+                    write(&reply, is_encoded, is_large, front.version, out);
                 }
                 let inner = front.inner.take().map(|calls| match reply {
                     Reply::Array(mut both) if front.shape.meta != Meta::Off => (calls, both.swap_remove(0)),
@@ -594,32 +598,35 @@ impl Pipeline {
     }
 }
 
-/// Counts the large values of a reply. Returns its weight, and the part of that in those values. If
-/// there is no room, a read gets an error instead, and the outcome of any other command is unknown.
+/// Appends a reply. `is_large`: it has values that count in the budget.
+#[inline]
+fn write(reply: &Reply, is_encoded: bool, is_large: bool, version: Version, out: &mut ReplyBuffer) {
+    match reply {
+        Reply::Bulk(listing) if is_encoded => out.push_listing(listing),
+        _ if is_large => out.push_large(reply, version),
+        _ => out.push(reply, version),
+    }
+}
+
+/// Counts the large values of a reply. Returns its weight, and the part of that in those values.
+/// Above the limit, a read gets an error instead, and the outcome of any other command is unknown.
 #[inline]
 fn admit(
     reply: &mut Reply,
-    large: &LargeReplies,
+    budget: &ReplyBudget,
     only_reads: impl FnOnce() -> bool,
 ) -> Result<(usize, usize), Failure> {
-    const WHY: &str = "too many large values are on their way to clients";
     let weight = reply.weight_bytes();
-    if weight <= MAX_VALUE_BYTES {
-        return Ok((weight, 0));
-    }
-    // Its values are still shared, and encoding would copy each one as often as it occurs.
-    let (error, failure) = if weight > MAX_NODE_REPLY_BYTES {
-        (Reply::too_large(MAX_NODE_REPLY_BYTES), Failure::undeliverable(MAX_NODE_REPLY_BYTES))
-    } else if let Some(large_bytes) = large.share_in(reply) {
-        return Ok((weight, large_bytes));
+    if weight <= MAX_SMALL_BYTES {
+        Ok((weight, 0))
+    } else if weight <= MAX_REPLY_BYTES {
+        Ok((weight, budget.share_in(reply)))
+    } else if only_reads() {
+        *reply = Reply::too_large(MAX_REPLY_BYTES);
+        Ok((reply.weight_bytes(), 0))
     } else {
-        (Reply::error(format!("TRYAGAIN {WHY}; retry in a moment")), Failure::reply_dropped(WHY))
-    };
-    if !only_reads() {
-        return Err(failure);
+        Err(Failure::undeliverable(MAX_REPLY_BYTES))
     }
-    *reply = error;
-    Ok((reply.weight_bytes(), 0))
 }
 
 #[cfg(test)]
@@ -643,7 +650,7 @@ mod tests {
 
     #[test]
     fn replies_are_sent_in_command_order() {
-        let mut pipeline = Pipeline::new(LargeReplies::default());
+        let mut pipeline = Pipeline::new(ReplyBudget::default());
         let mut out = ReplyBuffer::default();
         let first = push_request(&mut pipeline);
         let second = push_request(&mut pipeline);
@@ -664,7 +671,7 @@ mod tests {
 
     #[test]
     fn a_reply_reports_arrival_and_start_times() {
-        let mut pipeline = Pipeline::new(LargeReplies::default());
+        let mut pipeline = Pipeline::new(ReplyBudget::default());
         let mut out = ReplyBuffer::default();
         let mut pending = Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(3));
         assert_eq!(pending.begun, Mono(3));
@@ -677,10 +684,10 @@ mod tests {
 
     #[test]
     fn a_reply_above_the_limit_of_the_node_is_never_encoded() {
-        let mut pipeline = Pipeline::new(LargeReplies::default());
+        let mut pipeline = Pipeline::new(ReplyBudget::default());
         let mut out = ReplyBuffer::default();
         let request = push_request(&mut pipeline);
-        let values = vec![Reply::bulk(vec![0; 1 << 20]); MAX_NODE_REPLY_BYTES >> 20];
+        let values = vec![Reply::bulk(vec![0; 1 << 20]); MAX_REPLY_BYTES >> 20];
         pipeline.complete(request, done(Reply::Array(values)), Achieved::default(), Mono(9));
         pipeline.pop(&mut out);
         assert!(out.len_bytes() < 1_000 && text(&mut out).contains("is larger than"));
@@ -688,25 +695,9 @@ mod tests {
     }
 
     #[test]
-    fn a_large_reply_without_room_becomes_an_error_that_tells_whether_to_retry() {
-        let zeros = Bytes::from(vec![0; proto::limits::MAX_LARGE_VALUE_BYTES]);
-        let large = LargeReplies::default();
-        let _held: Vec<_> = (1..100).map_while(|start| large.share(&zeros.slice(start..))).collect();
-        for (name, error) in [("get", "-TRYAGAIN too many"), ("getdel", "-UNKNOWN the reply was dropped")] {
-            let mut pipeline = Pipeline::new(large.clone());
-            let mut out = ReplyBuffer::default();
-            let row = crate::row_number(proto::commands::lookup(name.as_bytes()).unwrap());
-            let request = pipeline.push(Pending::new(Version::Resp2, ReplyShape::default(), row, 0, Mono(0)));
-            pipeline.complete(request, done(Reply::Bulk(zeros.clone())), Achieved::default(), Mono(9));
-            pipeline.pop(&mut out);
-            assert!(text(&mut out).starts_with(error), "{name}");
-        }
-    }
-
-    #[test]
     fn only_replies_that_may_be_large_count_toward_the_first_window() {
         let fill = |is_small: fn(usize) -> bool| {
-            let mut pipeline = Pipeline::new(LargeReplies::default());
+            let mut pipeline = Pipeline::new(ReplyBudget::default());
             while pipeline.has_room() {
                 let pending = Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(0));
                 pipeline.push(Pending { has_small_reply: is_small(pipeline.in_flight), ..pending });
@@ -725,8 +716,8 @@ mod tests {
     }
 
     #[test]
-    fn the_window_shrinks_with_large_replies_and_grows_with_small_ones() {
-        let mut pipeline = Pipeline::new(LargeReplies::default());
+    fn the_window_shrinks_with_budget_and_grows_with_small_ones() {
+        let mut pipeline = Pipeline::new(ReplyBudget::default());
         let mut out = ReplyBuffer::default();
         for _ in 0..2 * MAX_PIPELINE_DEPTH {
             let request = push_request(&mut pipeline);
@@ -740,7 +731,7 @@ mod tests {
         }
         assert_eq!(taken, MAX_PIPELINE_DEPTH);
         let long = Bytes::from(vec![0; MAX_CONNECTION_EXPECTED_BYTES / 2]);
-        let mut fresh = Pipeline::new(LargeReplies::default());
+        let mut fresh = Pipeline::new(ReplyBudget::default());
         let request = push_request(&mut fresh);
         fresh.complete(request, done(Reply::Bulk(long)), Achieved::default(), Mono(9));
         fresh.pop(&mut out);

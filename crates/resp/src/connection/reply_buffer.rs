@@ -1,7 +1,7 @@
 //! The output buffer of one client. Small replies are copied into one buffer; large values are held
 //! by reference, so the state and this buffer share them until they are written.
 
-use crate::large::has_large_value;
+use crate::budgets::has_large_value;
 use crate::state::command_stats::ErrorCounts;
 use crate::support::WriteQueue;
 use bytes::{Buf, Bytes, BytesMut};
@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Write};
 
 /// Values of this length and more are passed by reference.
-pub(super) const BY_REFERENCE_BYTES: usize = 16 * 1024;
+pub(super) const BY_REFERENCE_BYTES: usize = proto::limits::MAX_SMALL_BYTES;
 /// An empty buffer larger than this is freed.
 const KEPT_BYTES: usize = 16 * 1024;
 
@@ -23,10 +23,14 @@ pub(crate) struct ReplyBuffer {
     /// The chunks that other buffers have too (`broadcast`): where each ends, and its length.
     shared: VecDeque<(u64, usize)>,
     shared_bytes: usize,
-    /// The values that count in `LargeReplies`: where each ends, and its length.
+    /// The values that count in `ReplyBudget`: where each ends, and its length.
     large: VecDeque<(u64, usize)>,
-    /// Bytes of `chunks` that were ever written.
+    large_bytes: usize,
+    /// Whether it has not been empty since the last sweep.
+    is_lasting: bool,
+    /// Bytes of `chunks` that were ever written, now and at the last sweep.
     written_bytes: u64,
+    swept_bytes: u64,
     /// Error replies since the frontend last counted them.
     pub errors: ErrorCounts,
 }
@@ -43,10 +47,18 @@ impl ReplyBuffer {
         (self.len_bytes() - self.large_bytes()).saturating_sub(self.shared_bytes) + references
     }
 
-    /// The bytes that wait and count in `LargeReplies`.
+    /// The bytes that wait and count in `ReplyBudget`.
     #[inline]
     pub(crate) fn large_bytes(&self) -> usize {
-        self.large.iter().map(|(end, bytes)| (*bytes).min((end - self.written_bytes) as usize)).sum()
+        let Some((end, bytes)) = self.large.front() else { return 0 };
+        self.large_bytes - bytes.saturating_sub((end - self.written_bytes) as usize)
+    }
+
+    /// The bytes of chunks that were written since the last call, if it has not been empty since.
+    pub(super) fn sweep(&mut self) -> Option<usize> {
+        let has_bytes = !self.is_empty();
+        let drained_bytes = self.written_bytes - std::mem::replace(&mut self.swept_bytes, self.written_bytes);
+        std::mem::replace(&mut self.is_lasting, has_bytes).then_some(drained_bytes as usize)
     }
 
     /// Whether nothing waits.
@@ -73,7 +85,22 @@ impl ReplyBuffer {
         self.append(reply, version);
     }
 
-    /// Appends a reply whose large values count in `LargeReplies`. None of them is copied.
+    /// Appends a listing that a replica has encoded. A long one counts in `ReplyBudget`.
+    pub(super) fn push_listing(&mut self, listing: &Bytes) {
+        if listing.len() < BY_REFERENCE_BYTES {
+            return self.push_encoded(listing);
+        }
+        self.close_tail();
+        self.chunks.push(listing.clone());
+        self.count_last_chunk(listing.len());
+    }
+
+    fn count_last_chunk(&mut self, bytes: usize) {
+        self.large.push_back((self.written_bytes + self.chunks.len_bytes() as u64, bytes));
+        self.large_bytes += bytes;
+    }
+
+    /// Appends a reply whose large values count in `ReplyBudget`. None of them is copied.
     #[cold]
     pub(super) fn push_large(&mut self, reply: &Reply, version: Version) {
         match reply {
@@ -95,7 +122,7 @@ impl ReplyBuffer {
             }
             Reply::Bulk(value) => {
                 self.append(reply, version);
-                self.large.push_back((self.written_bytes + self.chunks.len_bytes() as u64, value.len()));
+                self.count_last_chunk(value.len());
             }
             _ => self.append(reply, version),
         }
@@ -153,7 +180,9 @@ impl ReplyBuffer {
             while let Some((_, bytes)) = self.shared.pop_front_if(|(end, _)| *end <= self.written_bytes) {
                 self.shared_bytes -= bytes;
             }
-            while self.large.pop_front_if(|(end, _)| *end <= self.written_bytes).is_some() {}
+            while let Some((_, bytes)) = self.large.pop_front_if(|(end, _)| *end <= self.written_bytes) {
+                self.large_bytes -= bytes;
+            }
         }
         while self.chunks.is_empty() && !self.tail.is_empty() {
             match socket.write(&self.tail) {
@@ -175,6 +204,7 @@ impl ReplyBuffer {
                 Err(error) => return Err(error),
             }
         }
+        self.is_lasting &= !self.is_empty();
         Ok(written)
     }
 }

@@ -4,13 +4,14 @@ use super::DRAIN_GRACE;
 use crate::access::check_blocked_watch;
 use crate::admission::accept::Admitted;
 use crate::admission::queues::Lane;
+use crate::budgets::Eviction;
 use crate::commands::{client_kill, pubsub};
 use crate::connection::dispatch::Dispatch;
-use crate::connection::timeouts::{Pressure, Timeout};
+use crate::connection::timeouts::Timeout;
 use crate::connection::transport::Transport;
 use crate::connection::{Connection, ConnectionLoad, Peer};
 use crate::exchange::{ExchangeRequest, Responder};
-use crate::limits::{MAX_HTTP_EXCHANGES, MAX_NODE_REPLY_BYTES};
+use crate::limits::MAX_HTTP_EXCHANGES;
 use crate::security::users::log::Context;
 use crate::{RespFrontend, Sibling, access, client_id};
 use bytes::Bytes;
@@ -18,6 +19,7 @@ use core::net::SocketAddr;
 use node::Core;
 use proto::commands::resolve;
 use proto::ids::ConnectionId;
+use proto::limits::MAX_SMALL_BYTES;
 use proto::request::error::{ErrorKind, Failure};
 use proto::time::{Mono, Now};
 use proto::values::reply::Reply;
@@ -78,7 +80,7 @@ impl RespFrontend {
         self.shared.metrics.security.plaintext_clients.inc_by(transport.is_plaintext().into());
         let id = self.connections.add(number, Some(transport));
         let peer = Peer { id: client_id(self.me, number), ..peer };
-        let mut connection = Connection::new(id, peer, self.shared.buffers.large_replies.clone(), now);
+        let mut connection = Connection::new(id, peer, self.reply_budget().clone(), now);
         if let Some(rejection) = rejection {
             connection.reply(Reply::error(rejection), now);
             connection.close();
@@ -112,9 +114,8 @@ impl RespFrontend {
         }
         self.shared.metrics.http_exchanges.inc();
         let id = self.connections.add(self.acceptor.number_exchange(), None);
-        let large_replies = self.shared.buffers.large_replies.clone();
-        let mut connection =
-            request.open(id, self.shared.startup.port(), responder, large_replies, core, now);
+        let budget = self.reply_budget().clone();
+        let mut connection = request.open(id, self.shared.startup.port(), responder, budget, core, now);
         if connection.awaited_request().is_none() {
             self.queues.push(Lane::Idle, &mut connection);
         }
@@ -223,19 +224,18 @@ impl RespFrontend {
                 .activity
                 .sample(&self.shared.metrics.levels, self.shared.host.wall_ms());
         }
-        let is_full = self.shared.buffers.are_requests_full();
+        self.sweep_budgets(core);
         let idle_timeout = self.shared.settings.seconds("timeout");
         for at in self.connections.indexes() {
             let Some(mut connection) = self.connections.take_at(at) else { continue };
             let buffers = &mut self.shared.buffers;
-            let pressure = Pressure {
-                on_requests: is_full && !buffers.claims.involves(&connection),
-                on_large_replies: buffers.large_replies.is_crowded(),
-            };
-            let timeout = buffers
-                .claims
-                .sweep(&connection)
-                .or_else(|| connection.sweep(idle_timeout, pressure, now.mono));
+            if buffers.claims.is_evicted(connection.id()) && connection.evict_input(now.mono) {
+                buffers.claims.remove(connection.id());
+                self.queues.flush_later(&mut connection);
+            }
+            let is_crowded = buffers.are_replies_crowded();
+            let eviction = if is_crowded { buffers.budgets.replies.eviction() } else { Eviction::Nobody };
+            let timeout = connection.sweep(idle_timeout, eviction, now.mono);
             if let Some(Timeout::Slow(why)) = &timeout {
                 tracing::warn!("closed the connection of client {}: {why}", connection.label());
                 if connection.reply_bytes() > 0 {
@@ -246,6 +246,26 @@ impl RespFrontend {
                 Some(_) => self.remove(*connection, core, now),
                 None => self.settle(connection, core, now),
             }
+        }
+    }
+
+    /// Reports whether requests wait for the replies of other clients. The first worker then decides
+    /// for the whole node whom the budgets evict.
+    fn sweep_budgets(&mut self, core: &Core) {
+        let buffers = &self.shared.buffers;
+        let has_backlog = |id: &ConnectionId| self.connections.get(*id).is_some_and(Connection::has_backlog);
+        if buffers.free_reply_bytes() == 0 && !core.connections_without_room().iter().all(has_backlog) {
+            buffers.budgets.replies.note_wanted();
+            // Replies behind a deferred one can fill the budget, and no client can read those.
+            let is_held = |it: &Connection| it.reply_bytes() > MAX_SMALL_BYTES;
+            if self.connections.iter().any(is_held) && !self.connections.iter().any(Connection::has_backlog) {
+                buffers.ask_for_overdraft(self.layout.count());
+            }
+        }
+        if self.layout.is_first() {
+            buffers.budgets.follow_limit(core.memory_limit_bytes());
+            buffers.budgets.requests.sweep();
+            buffers.budgets.replies.sweep();
         }
     }
 
@@ -306,15 +326,16 @@ impl RespFrontend {
         matching.len()
     }
 
-    /// Closes the clients with the most unread replies until the node is within its budget.
+    /// Closes the clients with the most unread replies until the node is within its hard limit.
     pub(super) fn close_slowest_readers(&mut self, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {
+        let limit_bytes = self.shared.buffers.hard_limit_bytes();
         let mut all: Vec<_> = others
             .iter_mut()
             .map(|other| (&mut *other.frontend, &mut *other.core))
             .chain([(self, core)])
             .collect();
         while all.iter().map(|(frontend, _)| frontend.shared.buffers.replies.own_bytes).sum::<usize>()
-            > MAX_NODE_REPLY_BYTES
+            > limit_bytes
         {
             let clients = all.iter().enumerate().flat_map(|(of, (frontend, _))| {
                 frontend
@@ -346,7 +367,6 @@ impl RespFrontend {
     #[cold]
     pub(super) fn remove(&mut self, mut connection: Connection, core: &mut Core, now: Now) {
         self.account(ConnectionLoad::default(), connection.accounted());
-        self.shared.buffers.release_privilege(connection.id());
         self.shared.buffers.claims.remove(connection.id());
         if let Some(transport) = self.connections.remove(connection.id()) {
             self.acceptor.release();

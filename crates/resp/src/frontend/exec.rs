@@ -12,7 +12,7 @@ use crate::commands::{cluster_settings, cluster_wide, pubsub};
 use crate::connection::dispatch::{CommandMeta, Dispatch};
 use crate::connection::pipeline::{HiddenKeys, ReplyTransform};
 use crate::connection::{Awaited, Connection, ReplyMode};
-use crate::limits::MAX_NODE_REPLY_BYTES;
+use crate::limits::MAX_REPLY_BYTES;
 use crate::node_wide::needs::Need;
 use crate::security::users::log::Context;
 use crate::{RespFrontend, Sibling, access, row_number};
@@ -373,8 +373,8 @@ impl RespFrontend {
         }
         let DeferredExec { meta, reply, confirmations, calls, .. } = *exec;
         calls.record(connection, &reply, &*self.shared.host, &mut self.shared.statistics, &mut self.monitors);
-        let reply = if reply.weight_bytes() > MAX_NODE_REPLY_BYTES {
-            Reply::undeliverable(MAX_NODE_REPLY_BYTES)
+        let reply = if reply.weight_bytes() > MAX_REPLY_BYTES {
+            Reply::undeliverable(MAX_REPLY_BYTES)
         } else {
             reply
         };

@@ -256,9 +256,12 @@ impl RespFrontend {
     /// The request and reply bytes that the node's clients hold or have reserved.
     pub fn held_bytes(&self) -> usize {
         let buffers = &self.shared.buffers;
-        buffers.requests.bytes().max(buffers.claims.reserved_bytes())
-            + buffers.replies.bytes()
-            + buffers.large_replies.bytes()
+        buffers.requests.bytes().max(buffers.budgets.requests.reserved_bytes()) + buffers.reply_bytes()
+    }
+
+    /// The node's budget for replies.
+    pub fn reply_budget(&self) -> &crate::ReplyBudget {
+        &self.shared.buffers.budgets.replies
     }
 
     /// The counts of HTTP requests that are not yet in the metrics.

@@ -10,7 +10,7 @@ use crate::commands::{node_scope, tracking};
 use crate::connection::dispatch::CommandMeta;
 use crate::connection::pipeline::{Answered, Popped};
 use crate::connection::{Connection, Queue};
-use crate::limits::{MAX_NODE_REPLY_BYTES, MAX_SUBSCRIBER_UNREAD_BYTES, MAX_TRACKED_KEYS};
+use crate::limits::{MAX_SUBSCRIBER_UNREAD_BYTES, MAX_TRACKED_KEYS};
 use crate::siblings::SiblingMessage;
 use crate::state::client_cache::{Invalidation, Readiness};
 use crate::state::slow_log::LoggedCommand;
@@ -32,6 +32,14 @@ use worker::siblings::DirectReadResult;
 
 /// The channel on which RESP2 clients receive redirected invalidations.
 const CHANNEL: &str = "__redis__:invalidate";
+
+/// A read in a burst.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BurstRead {
+    pub meta: CommandMeta,
+    /// Whether it has asked for an encoded listing.
+    pub is_encoded: bool,
+}
 
 impl RespFrontend {
     /// Stores the core's reply to a request. The next [`RespFrontend::flush`] writes it.
@@ -100,7 +108,7 @@ impl RespFrontend {
         self.queues.flushed(count);
         self.send_to_monitors(core, now);
         self.count_broadcasts();
-        if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
+        if self.shared.buffers.replies.own_bytes > self.shared.buffers.hard_limit_bytes() {
             self.close_slowest_readers(core, &mut [], now);
         }
         if self.shared.buffers.claims.next_deadline().is_some() {
@@ -108,6 +116,10 @@ impl RespFrontend {
         }
         self.shared.buffers.requests.synchronize();
         self.shared.buffers.replies.synchronize();
+        let bytes = self.shared.buffers.reply_room(self.layout.count());
+        if bytes != core.reply_room() {
+            core.step(now, Input::ReplyRoom { bytes });
+        }
     }
 
     fn write(&mut self, connection: &mut Connection, now: Now) {
@@ -120,6 +132,9 @@ impl RespFrontend {
             return;
         }
         let n = connection.write(transport, now.mono);
+        if connection.has_output() {
+            self.shared.buffers.budgets.replies.note_drained(n);
+        }
         self.shared.statistics.count_output(n);
         self.tallies.of(connection).output_bytes += n as u64;
         if !self.rdb_transfers.is_empty() {
@@ -158,13 +173,13 @@ impl RespFrontend {
         &mut self,
         connection: &mut Connection,
         words: Vec<Bytes>,
-        meta: CommandMeta,
+        BurstRead { meta, is_encoded }: BurstRead,
         DirectReadResult { reply, level, .. }: DirectReadResult,
         series: &mut Series,
         now: Now,
     ) {
         let class = if reply.is_error() { OutcomeClass::Error } else { OutcomeClass::Ok };
-        let reply_bytes = connection.reply_in_burst(reply, meta.arrived, now.mono);
+        let reply_bytes = connection.reply_in_burst(reply, is_encoded, meta.arrived, now.mono);
         let may_share =
             class == OutcomeClass::Ok && Series::may_share(&self.shared, reply_bytes, meta.arrived, now.mono);
         if may_share && series.extend(level) {
@@ -306,7 +321,7 @@ impl RespFrontend {
                 );
                 self.disconnect(*id, core, now, &why);
                 self.shared.count_slow_reader();
-            } else if self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES / 2
+            } else if self.shared.buffers.are_replies_crowded()
                 && let Some(mut connection) = self.connections.take(*id)
             {
                 // One turn can deliver any number of messages, so memory must be freed before it
@@ -317,7 +332,7 @@ impl RespFrontend {
         }
         drop(broadcast);
         self.count_broadcasts();
-        if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
+        if self.shared.buffers.replies.own_bytes > self.shared.buffers.hard_limit_bytes() {
             self.close_slowest_readers(core, &mut [], now);
         }
     }

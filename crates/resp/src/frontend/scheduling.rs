@@ -11,8 +11,7 @@ use crate::admission::{
 };
 use crate::bursts::{self, Observers, Series};
 use crate::connection::timeouts::SWEEP_INTERVAL;
-use crate::connection::{Connection, ConnectionEnd, ConnectionLoad, Queue, READ_PER_TURN_BYTES, SMALL_BYTES};
-use crate::limits::MAX_NODE_REQUEST_BYTES;
+use crate::connection::{Connection, ConnectionEnd, ConnectionLoad, Queue, READ_PER_TURN_BYTES};
 use crate::{Readiness, RespFrontend, index_of};
 use instruments::marks::{Mark, reached};
 use node::Core;
@@ -286,22 +285,21 @@ impl RespFrontend {
                     Err(error) => connection.reject_input(&error, turn.core.planted(), now.mono),
                 }
             }
-            if !self.should_read(connection) || read >= READ_PER_TURN_BYTES {
+            if !self.wants_input(connection) || read >= READ_PER_TURN_BYTES {
                 return Ok(());
             }
-            if connection.is_blocked() {
-                if connection.overflows(self.shared.buffers.are_requests_full()) {
-                    return Ok(());
-                }
-            } else if self.shared.buffers.requests.bytes() + read > MAX_NODE_REQUEST_BYTES
-                && connection.request_bytes() > SMALL_BYTES
-                && !self.shared.buffers.claims.governs(connection)
-                && !self.shared.buffers.claim_privilege(connection.id())
-            {
-                return Ok(()); // the sweep gives it another turn
+            let claims = &mut self.shared.buffers.claims;
+            let mut room_bytes = claims.room(connection);
+            if room_bytes == 0 {
+                claims.follow(connection, connection.request_bytes(), true, now.mono);
+                room_bytes = claims.room(connection);
+            }
+            if connection.is_blocked() && connection.overflows(room_bytes == 0) || room_bytes == 0 {
+                return Ok(());
             }
             let Some(transport) = self.connections.transport(connection.id()) else { return Ok(()) };
-            match connection.read(transport, turn.scratch, now.mono) {
+            let length = room_bytes.min(turn.scratch.len());
+            match connection.read(transport, &mut turn.scratch[..length], now.mono) {
                 0 => return Ok(()),
                 n => {
                     read += n;
@@ -312,16 +310,16 @@ impl RespFrontend {
         }
     }
 
-    /// Whether to read more from this connection.
-    fn should_read(&self, connection: &Connection) -> bool {
-        let ahead = connection.ahead_bytes();
-        let may_be_ahead = read_ahead_bytes(self.acceptor.open());
+    /// Whether to read more from this connection, if its requests have room.
+    #[inline]
+    fn wants_input(&self, connection: &Connection) -> bool {
         connection.may_read()
-            && (ahead < may_be_ahead || !connection.has_unstarted() || connection.is_blocked())
-            && self.shared.buffers.claims.may_read(connection)
+            && (connection.ahead_bytes() < read_ahead_bytes(self.acceptor.open())
+                || !connection.has_unstarted()
+                || connection.is_blocked())
     }
 
-    /// Gives a turn to the connections that have got the memory for their large values.
+    /// Gives a turn to the connections that have got the memory for their requests.
     pub(super) fn resume_large_requests(&mut self, now: Now) {
         for id in self.shared.buffers.claims.take_granted(now.mono) {
             if let Some(connection) = self.connections.get_mut(id) {
@@ -342,21 +340,20 @@ impl RespFrontend {
         let (load, before) = connection.recount();
         self.account(load, before);
         connection.end_turn(self.shared.buffers.unread_allowance(), now.mono);
-        self.shared.buffers.claims.follow(&connection, now.mono);
-        let is_large = connection.accounted().request_bytes > SMALL_BYTES
-            && !self.shared.buffers.claims.governs(&connection);
-        if !is_large {
-            self.shared.buffers.release_privilege(connection.id());
+        let wants_input = self.wants_input(&connection);
+        self.shared.buffers.claims.follow(&connection, load.request_bytes, wants_input, now.mono);
+        let has_room = wants_input && self.shared.buffers.claims.room(&connection) > 0;
+        if wants_input && !has_room && connection.is_blocked() {
+            connection.overflows(true);
         }
         if connection.must_stop_waiting() {
             core.step(now, Input::StopWaiting { connection: connection.id() });
         }
-        let waits_for_budget = is_large && self.shared.buffers.delays_large(connection.id());
         let may_begin = connection.has_commands()
             && (!connection.is_in(Queue::Admission) || connection.pipeline().in_flight == 0);
         let may_read = match connection.lingering_since() {
             Some(_) => connection.is_readable(),
-            None => self.should_read(&connection) && !waits_for_budget,
+            None => has_room,
         };
         if may_begin || may_read {
             self.queues.push(Lane::Ready, &mut connection);

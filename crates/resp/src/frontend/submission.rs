@@ -1,6 +1,7 @@
 //! Passes a request to the core with its connection's settings, and reserves the position of its
 //! reply in the pipeline.
 
+use super::output::BurstRead;
 use crate::bursts::{self, Series};
 use crate::commands::migration::on_record;
 use crate::commands::scripts::ScriptStep;
@@ -56,13 +57,22 @@ impl RespFrontend {
         self.shared.statistics.count_command();
         connection.fill(&mut parsed.request, now.mono);
         prepare(&mut parsed.request, connection, row);
+        let is_encoded = encode_listing(parsed, connection, core);
         if let Some(found) =
             core.read_in_burst(connection.id(), connection.pipeline().next_request(), &parsed.request)
         {
-            return self.reply_in_burst(connection, head.argv, meta, found, series, now);
+            return self.reply_in_burst(
+                connection,
+                head.argv,
+                BurstRead { meta, is_encoded },
+                found,
+                series,
+                now,
+            );
         }
         self.end_series(connection, series, now);
-        match result.and_then(|it| self.submit(connection, it, meta, ReplyTransform::Unchanged, core, now)) {
+        let transform = if is_encoded { ReplyTransform::Encoded } else { ReplyTransform::Unchanged };
+        match result.and_then(|it| self.submit(connection, it, meta, transform, core, now)) {
             Ok(_) => connection.keep_submitted(head.argv),
             Err(rejection) => {
                 self.shared.statistics.count_timed_call(meta.row, Ending::Failed, Duration::ZERO);
@@ -119,7 +129,9 @@ impl RespFrontend {
         };
         self.shared.trace.record_command(connection.trace_number(), argv);
         let row = &table()[meta.row];
+        let is_encoded = encode_listing(&mut parsed, connection, core);
         let transform = match parsed.request.command {
+            _ if is_encoded => ReplyTransform::Encoded,
             Command::Wait { .. } if row.name == "waitaof" => ReplyTransform::WaitAof,
             _ => connection.hiding_keys(row, node_scope::limit(&mut parsed.request, connection, core)),
         };
@@ -339,6 +351,13 @@ impl RespFrontend {
         core.step(now, Input::Request { connection: connection.id(), request, body: parsed.request });
         Ok(request)
     }
+}
+
+/// Lets the replica encode the reply, if the frontend would only pass it on. Returns whether it may.
+#[inline]
+fn encode_listing(parsed: &mut ParsedRequest, connection: &Connection, core: &Core) -> bool {
+    matches!(parsed.meta, Meta::Off)
+        && parsed.request.command.encode_listing(connection.session().version, || core.routing().protocol())
 }
 
 /// Completes a request for the core. `row` is the client's command.

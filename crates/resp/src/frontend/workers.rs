@@ -4,7 +4,7 @@ use crate::admission::COMMANDS_PER_TURN;
 use crate::commands::{client_kill, connection_commands, server_commands};
 use crate::connection::Connection;
 use crate::connection::dispatch::Dispatch;
-use crate::limits::{MAX_ADMIN_MESSAGES, MAX_NODE_REPLY_BYTES};
+use crate::limits::MAX_ADMIN_MESSAGES;
 use crate::node_wide::Parked;
 use crate::node_wide::figures::{ListedClient, WorkerFigures};
 use crate::node_wide::needs::Need;
@@ -70,7 +70,8 @@ impl RespFrontend {
     /// Whether commands wait for all workers, or the node must find the client with the most unread
     /// replies.
     pub fn needs_all_workers(&self) -> bool {
-        self.parking.needs_all_workers() || self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES
+        let buffers = &self.shared.buffers;
+        self.parking.needs_all_workers() || buffers.replies.bytes() > buffers.hard_limit_bytes()
     }
 
     /// Runs the commands that have waited for all workers.

@@ -13,12 +13,12 @@ use super::statistics::Statistics;
 use super::trace::Trace;
 use crate::admission::accept::Rejections;
 use crate::admission::queues::Queues;
+use crate::budgets::{Account, Buffers};
 use crate::commands::backup::Backups;
 use crate::commands::pause::Pause;
 use crate::commands::scripts::ScriptCache;
 use crate::commands::tracking::Tracking;
 use crate::connection::Connection;
-use crate::connection::buffers::{Account, Buffers};
 use crate::connection::table::Connections;
 use crate::lock::locked;
 use crate::node_wide::figures::{Board, NodeFigures, WorkerFigures};
@@ -95,7 +95,7 @@ impl Shared {
             settings: common.settings,
             startup: common.startup,
             statistics: Statistics::new(common.slow_log, common.board),
-            buffers: Buffers::new(common.accounts, setup.large_values.clone()),
+            buffers: Buffers::new(common.accounts, setup.budgets.clone()),
             hot_keys: Default::default(),
             scripts: ScriptCache::new(setup.host.cpu_clock()),
             pause: Default::default(),

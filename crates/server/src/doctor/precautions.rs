@@ -11,7 +11,7 @@ use proto::status::{SetupStatus, Status, Storage};
 /// Prometheus has had the time to find a node that has run for this long.
 const SCRAPE_GRACE_S: u64 = 10 * 60;
 /// A process needs a quarter more than its memory limit, and this (`docs/operations/sizing.md`).
-const FIXED_MEMORY_BYTES: u64 = 128 << 20;
+const FIXED_MEMORY_BYTES: u64 = 512 << 20;
 
 /// One precaution.
 pub(super) struct Precaution {
@@ -65,7 +65,7 @@ pub(super) const ALL: &[Precaution] = &[
             let needed = limit.saturating_add(limit / 4).saturating_add(FIXED_MEMORY_BYTES);
             setup.available_memory_bytes.is_some_and(|available| available < needed)
         },
-        message: "the memory of {nodes} is less than 1.25 times the memory limit plus 128 MiB, so the kernel may kill a full node",
+        message: "the memory of {nodes} is less than 1.25 times the memory limit plus 512 MiB, so the kernel may kill a full node",
         action: "lower --memory-limit or maxmemory, or add memory",
     },
     Precaution {

@@ -26,7 +26,7 @@ use mio::{Events, Interest, Poll, Token, Waker};
 use observe::metrics::Metrics;
 use proto::commands::consistency::Consistency;
 use resp::security::Security;
-use resp::{LargeValues, Mode, Port, Sentinel};
+use resp::{Budgets, Mode, Port, Sentinel};
 use socket2::{Domain, Socket, Type};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -69,7 +69,7 @@ pub(crate) struct Runtime {
     pub conflicts: Arc<ConflictQueue>,
     pub watchdog: Arc<Watchdog>,
     /// The memory for large values of all frontends.
-    pub large_values: LargeValues,
+    pub budgets: Budgets,
     /// Open client connections of all frontends.
     pub open: Arc<AtomicUsize>,
     /// The limit for `open`.
@@ -148,9 +148,9 @@ impl Runtime {
             host.rdb_jobs.get_or_init(|| rdb_jobs);
             let watchdog = Watchdog::start(links.busy_notices())?;
             let conflicts = ConflictQueue::new(&config.data, metrics.clone());
-            let large_values = LargeValues::new(metrics.clone());
+            let budgets = Budgets::new(metrics.clone());
             let http_settings = HttpSettings {
-                large_values: large_values.clone(),
+                budgets: budgets.clone(),
                 conflicts: conflicts.clone(),
                 security: security.clone(),
                 allowed_hosts: AllowedHosts::of(config),
@@ -190,7 +190,7 @@ impl Runtime {
                 metrics,
                 conflicts,
                 watchdog,
-                large_values,
+                budgets,
                 open,
                 max_clients,
                 security,

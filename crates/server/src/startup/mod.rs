@@ -286,7 +286,7 @@ fn with_frontends(mut cores: Vec<Core>, config: &Config, runtime: &Runtime) -> V
         security: runtime.security.clone(),
         sentinel: runtime.sentinel.clone(),
         metrics: runtime.metrics.clone(),
-        large_values: runtime.large_values.clone(),
+        budgets: runtime.budgets.clone(),
         open: runtime.open.clone(),
         max_clients: runtime.max_clients,
         max_lingering: crate::os::descriptors::share_of_reserve(resp::MAX_LINGERING),

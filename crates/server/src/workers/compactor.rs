@@ -4,7 +4,8 @@
 //! node's data. If it is much larger, and something has changed since the last pass, the worker
 //! compacts its shards in short steps (`node::compaction`).
 //!
-//! The allocator returns empty pages only while it is in use, so an idle worker prompts it.
+//! The allocator returns empty pages only now and then while it is in use. So each check prompts it
+//! to return those that have been empty for a few seconds, and the end of a pass to return all.
 //!
 //! Linux turns any 2 MiB that are partly in use into a huge page, and so would take the returned
 //! memory again. A pass therefore pauses huge pages until the data has outgrown its earlier size.
@@ -27,9 +28,6 @@ const OVERHEAD_BYTES: u64 = 32 * MIB;
 /// memory has grown.
 const REST_AFTER_CHANGES: Duration = Duration::from_secs(3);
 const REST: Duration = Duration::from_secs(60);
-/// Freeing a block of this size frees an allocator page, which makes the allocator check the
-/// others.
-const PROMPT_BYTES: usize = 1024 * 1024;
 
 /// Partly used huge pages add about 15 MiB to a node of any size.
 const MIN_DATA_BYTES_FOR_HUGE_PAGES: u64 = 64 * MIB;
@@ -137,12 +135,13 @@ impl Compactor {
         if next.is_none() {
             self.trigger.last_pass_ended = Some(now);
             PASSES.fetch_add(1, Relaxed);
+            mimalloc::collect(true);
         }
         next
     }
 
     fn check(&mut self, core: &Core, now: Mono) -> bool {
-        drop(std::hint::black_box(Vec::<u8>::with_capacity(PROMPT_BYTES)));
+        mimalloc::collect(false);
         let own_bytes = core.allocated_bytes() + core.unresolved_bytes();
         let change = own_bytes.wrapping_sub(std::mem::replace(&mut self.data_bytes, own_bytes));
         let data_bytes = DATA_BYTES.fetch_add(change, Relaxed).wrapping_add(change);

@@ -16,9 +16,6 @@ impl StateMachine {
 
 /// Applies a `LogEntry::Rules`. Only a shard with a quota can store what they need.
 pub(crate) fn apply_entry(shard: &mut ShardMachine, version: u8) {
-    if Rules::of_version(version) < Rules::CURRENT {
-        reached(Mark::LegacyRules);
-    }
     if !shard.arbitration.has_legacy_bookkeeping() {
         adopt(shard, Rules::of_version(version));
     }

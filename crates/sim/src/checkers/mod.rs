@@ -291,7 +291,9 @@ impl World {
         let mut seen =
             core.take_applied().try_for_each(|(core, applied)| self.checkers.look(node, core, applied, now));
         seen = seen.and_then(|()| self.checkers.users.look(node, &core.node));
-        if machine.disk.bytes() > MAX_DISK_BYTES {
+        // A scripted node may have a large limit, and as much data in its snapshots and its WAL.
+        let data_bytes = core.node.first().memory_limit_bytes().unwrap_or(0);
+        if machine.disk.bytes() > MAX_DISK_BYTES + data_bytes {
             seen = Err(Failure::safety(
                 "disks stay bounded",
                 format!("node {} uses {} bytes", id_of(node), machine.disk.bytes()),

@@ -3,7 +3,8 @@
 //!
 //! * `call`: a command or transaction with its options, and its lines on the wire.
 //! * `sockets`: connections, and the calls that wait for their replies.
-//! * `outcomes`: finds the core's outcome behind each reply, for the checkers.
+//! * `outcomes`: finds the core's outcome behind each reply, for the checkers. `listings` decodes
+//!   those that a replica has encoded.
 //! * `replies`: reads replies, whichever version of RESP has encoded them.
 //! * `tasks`: runs `async` functions in virtual time.
 //! * `client`: the library that such a function uses. Its `style` adds pools, pipelines, retries,
@@ -14,6 +15,7 @@
 
 pub mod call;
 pub mod client;
+mod listings;
 mod outcomes;
 pub(crate) mod raw;
 pub mod replies;

@@ -8,11 +8,12 @@
 //! command that succeeds without such an outcome is an error.
 
 use super::call::Call;
+use super::listings;
 use super::replies::{elements, is_status};
 use proto::commands::{Family, Row};
 use proto::ids::RequestId;
 use proto::request::outcome::{Achieved, Outcome};
-use proto::resp::{Version, decode_reply_exact, encode_to_bytes};
+use proto::resp::{Container, Version, decode_reply_exact, encode_to_bytes};
 use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 
@@ -22,6 +23,8 @@ pub(super) enum ReplySource {
     Frontend,
     /// The frontend only encodes the core's reply.
     Core,
+    /// The same, but a replica may have encoded it already.
+    Listing(Container),
     /// The frontend may change the core's reply.
     Translation,
     /// It depends on the commands that earlier calls have queued.
@@ -30,6 +33,9 @@ pub(super) enum ReplySource {
 
 impl ReplySource {
     pub(super) fn of(call: &Call) -> ReplySource {
+        if let Some(container) = listings::container_of(call) {
+            return ReplySource::Listing(container);
+        }
         let sources = call.rows().map(|row| match ReplySource::of_row(row) {
             ReplySource::Core if call.is_transaction() && row.is_connection_scoped() => {
                 ReplySource::Translation
@@ -116,6 +122,12 @@ impl Outcomes {
             ReplySource::Core => {
                 self.take_equal(reply).or_else(|| has_errors().then(|| self.take_translated(reply))?)
             }
+            ReplySource::Listing(container) => self.take_equal(reply).map(|mut found| {
+                if let Outcome::Done { reply: encoded @ Reply::Bulk(_), .. } = &mut found.0 {
+                    *encoded = listings::restored(container, reply);
+                }
+                found
+            }),
             ReplySource::Translation | ReplySource::Exec => self.take_translated(reply),
         };
         if found.is_none() && !has_errors() {
@@ -126,7 +138,10 @@ impl Outcomes {
 
     /// Earlier outcomes belong to requests that the frontend has made for itself.
     fn take_equal(&mut self, reply: &Reply) -> Option<(Outcome, Achieved)> {
-        let (&request, _) = self.unclaimed.iter().find(|(_, (outcome, _))| is_sent_as(outcome, reply))?;
+        let (&request, _) = self
+            .unclaimed
+            .iter()
+            .find(|(_, (outcome, _))| is_sent_as(outcome, reply) || is_listing_of(outcome, reply))?;
         std::iter::from_fn(|| self.unclaimed.pop_first())
             .find(|(at, _)| *at == request)
             .map(|(_, found)| found)
@@ -141,6 +156,13 @@ impl Outcomes {
             (Outcome::Failed(_), _) => None,
         }
     }
+}
+
+/// Whether the outcome is this listing, as the replica has encoded it.
+fn is_listing_of(outcome: &Outcome, received: &Reply) -> bool {
+    matches!(received, Reply::Array(_) | Reply::Set(_) | Reply::Map(_))
+        && matches!(outcome, Outcome::Done { reply: Reply::Bulk(bytes), .. }
+            if decode_reply_exact(bytes).is_ok_and(|listing| listing == *received))
 }
 
 fn is_sent_as(outcome: &Outcome, received: &Reply) -> bool {

@@ -60,13 +60,15 @@ impl World {
         if self.now() < self.upgrade_begins() { Versions::OURS.oldest } else { Versions::OURS.newest }
     }
 
-    /// No write may meet earlier rules, unless the cluster has used the previous protocol. It does
-    /// so before an upgrade, or while it has never heard an initial member. Call this after the
-    /// coverage has taken the marks.
+    /// No write of a new cluster may meet earlier rules. The exception is a node that restarts
+    /// before the cluster has a protocol: it has lost what the others offered during bootstrap, and
+    /// must assume that a silent one runs the previous release. Call this after the coverage has
+    /// taken the marks.
     pub(crate) fn check_rules(&self) -> Result<(), Failure> {
         let marks = self.coverage.of(Family::Branches);
         let (_, count) = marks[Mark::LegacyWrite as usize];
-        if count > 0 && marks[Mark::LegacyRules as usize].1 == 0 {
+        let (_, blind_starts) = marks[Mark::StartedWithoutOffers as usize];
+        if count > 0 && self.params.protocol == Protocol::Newest && blind_starts == 0 {
             let explanation = format!("writes met the rules of an earlier protocol {count} times");
             return Err(Failure::safety("a new cluster follows only today's rules", explanation));
         }

@@ -156,6 +156,7 @@ fn message(message: &Message) -> String {
         | Message::LeasesWanted(_)
         | Message::LeasesGranted(_)
         | Message::Parcel(..)
+        | Message::Deferred { .. }
         | Message::ShardWeights { .. }
         | Message::Region(_)
         | Message::Idle { .. }

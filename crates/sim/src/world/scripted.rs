@@ -127,7 +127,10 @@ mod tests {
         let (identity, set) = started.unwrap().unwrap();
         let config = world.config(0, identity.clone(), set.clone(), &mut Random::new(0));
         let production = Config::new(identity, set, config.member.clone(), config.seed);
-        assert_eq!(format!("{config:?}"), format!("{:?}", Config { record_applied: true, ..production }));
+        // The server learns these versions during bootstrap.
+        let initial_versions = config.initial_versions.clone();
+        let production = Config { record_applied: true, initial_versions, ..production };
+        assert_eq!(format!("{config:?}"), format!("{production:?}"));
     }
 
     #[test]

@@ -3,10 +3,13 @@
 //! It has the production defaults, then the world's parameters and the machine's own options, and
 //! last the world's [`Tuning`].
 
+use crate::faults::upgrade::Protocol;
 use crate::params::Params;
 use crate::world::random::Random;
 use crate::world::{World, bootstrap};
 use metadata::bootstrap::BootstrapSet;
+use proto::ids::{Incarnation, NodeId};
+use proto::peer::versions::Versions;
 use std::time::Duration;
 use storage::identity::Identity;
 use worker::config::{CatchUpBudgets, Config};
@@ -64,6 +67,13 @@ impl World {
         match &self.tuning {
             Tuning::Stress => stress(&mut config, params, random),
             Tuning::Custom(change) => change(&mut config),
+        }
+        // Only the process that has taken part in bootstrap knows what the others have offered.
+        if config.identity.incarnation == Incarnation(1) && node < params.initial_members() {
+            let is_upgraded = params.protocol != Protocol::Newest;
+            let offer = if is_upgraded { Versions::OURS.oldest } else { config.speaks };
+            config.initial_versions =
+                (1..=params.initial_members() as u64).map(|id| (NodeId(id), offer)).collect();
         }
         config
     }

@@ -3,7 +3,7 @@
 use super::*;
 use proto::request::command::InSession;
 use proto::request::error::ErrorKind;
-use resp::limits::{MAX_CONNECTION_UNREAD_BYTES, MAX_HTTP_EXCHANGES};
+use resp::limits::{MAX_EXCHANGE_REPLY_BYTES, MAX_HTTP_EXCHANGES};
 use resp::{ExchangeRequest, ExchangeResult, Replies, Responder};
 
 /// Where a result arrives. The client has gone when only the frontend holds it.
@@ -50,8 +50,10 @@ fn begin(node: &mut Node, user: &str, session: InSession, commands: &str) -> Inb
 fn run(node: &mut Node, user: &str, commands: &str) -> Replies {
     let result = begin(node, user, InSession::Connection, commands);
     node.pass(200);
+    let mut replies = result.take().unwrap();
+    replies.counted = resp::ReplyBudget::default().count(0);
     node.assert_nothing_is_held();
-    result.take().unwrap()
+    replies
 }
 
 #[test]
@@ -77,7 +79,7 @@ fn no_command_runs_without_its_transaction_or_its_session() {
 fn commands_behind_too_many_reply_bytes_do_not_run() {
     let mut node = Node::start();
     let replies = run(&mut node, "default", &format!("SETRANGE k 4000000 x; {}DEL k", "GET k; ".repeat(100)));
-    assert!(!replies.is_interrupted && replies.encoded.len() < 2 * MAX_CONNECTION_UNREAD_BYTES);
+    assert!(!replies.is_interrupted && replies.encoded.len() < 2 * MAX_EXCHANGE_REPLY_BYTES);
     assert_eq!(run(&mut node, "default", "EXISTS k").encoded, ":1\r\n");
 }
 

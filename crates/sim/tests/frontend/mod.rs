@@ -1,10 +1,12 @@
 //! Tests of the Redis frontend that need control over single bytes, half-closed connections or
 //! failing writes. Each brings its own transports to a scripted world.
 
+mod budgets;
 mod bursts;
 mod connections;
+mod crowds;
 mod exchanges;
-mod large_values;
+mod listings;
 mod open_users;
 mod statistics;
 mod workers;
@@ -34,12 +36,15 @@ struct Wire {
     is_half_closed: bool,
     /// The error of the node's writes.
     write_error: Option<io::ErrorKind>,
+    /// How many more bytes the node can write, if that is limited.
+    write_room: Option<usize>,
     has_output_ended: bool,
 }
 
 /// Both ends of a connection.
 #[derive(Clone, Debug)]
 struct Client {
+    node: usize,
     id: ConnectionId,
     wire: Arc<Mutex<Wire>>,
 }
@@ -74,10 +79,19 @@ impl io::Write for Client {
 
     fn write_vectored(&mut self, slices: &[io::IoSlice<'_>]) -> io::Result<usize> {
         let mut wire = locked(&self.wire);
-        match wire.write_error {
-            Some(kind) => Err(kind.into()),
-            None => wire.received.write_vectored(slices),
+        if let Some(kind) =
+            wire.write_error.or((wire.write_room == Some(0)).then_some(io::ErrorKind::WouldBlock))
+        {
+            return Err(kind.into());
         }
+        let mut written = 0;
+        for slice in slices {
+            let length = slice.len().min(wire.write_room.map_or(usize::MAX, |room| room - written));
+            wire.received.extend_from_slice(&slice[..length]);
+            written += length;
+        }
+        wire.write_room = wire.write_room.map(|room| room - written);
+        Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -103,7 +117,7 @@ impl Transport for Client {
     }
 }
 
-/// A cluster of one node with four shards.
+/// A cluster. `start` makes one of one node with four shards.
 struct Node(World);
 
 impl Node {
@@ -123,9 +137,13 @@ impl Node {
     }
 
     fn connect_as(&mut self, peer: Peer) -> Client {
-        let client = Client { id: ConnectionId(0), wire: Arc::default() };
+        self.connect_to(0, peer)
+    }
+
+    fn connect_to(&mut self, node: usize, peer: Peer) -> Client {
+        let client = Client { node, id: ConnectionId(0), wire: Arc::default() };
         let transport = Box::new(client.clone());
-        let id = self.0.with_frontend(0, |frontend, _, now| frontend.connect(peer, transport, now.mono));
+        let id = self.0.with_frontend(node, |frontend, _, now| frontend.connect(peer, transport, now.mono));
         Client { id, ..client }
     }
 
@@ -136,7 +154,7 @@ impl Node {
         let is_hung_up = wire.is_half_closed;
         let is_read_closed = wire.is_half_closed;
         let readiness = Readiness { is_readable: true, is_writable: true, is_hung_up, is_read_closed };
-        self.0.with_frontend(0, |frontend, _, _| frontend.ready(client.id, readiness));
+        self.0.with_frontend(client.node, |frontend, _, _| frontend.ready(client.id, readiness));
     }
 
     /// Sends commands that are separated by semicolons.

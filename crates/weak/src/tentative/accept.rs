@@ -34,7 +34,7 @@ use proto::limits::MAX_CLOCK_OFFSET_MS;
 
 use proto::log::tentative::{Dot, Heard, NOTHING_LOGGED, Operation};
 use proto::ops::{WeakSemantics, Write, single_key};
-use proto::peer::RejectReason;
+use proto::peer::{Awaited, RejectReason};
 use proto::request::error::{ErrorKind, Failure};
 use proto::request::outcome::{Certificate, Outcome};
 use proto::request::session::Session;
@@ -121,7 +121,7 @@ impl Tentative {
         let timer = ctx.facts.config.execution_clock.start();
         let looked_at = self.check(ctx, id, request).and_then(|(parts, stored)| match stored {
             Some(stored) => Ok(stored),
-            None => self.estimate(ctx, id, request, turn, parts),
+            None => self.estimate(ctx, id, request, turn, parts).and_then(|it| find_room(ctx, request, it)),
         });
         match looked_at {
             Ok(accepted) => self.append_writes(ctx, id, request, turn.lens, accepted, timer.stop()),
@@ -378,6 +378,23 @@ impl Tentative {
             self.send_ready_replies(ctx);
         }
     }
+}
+
+/// Promises room for the reply to a write, or defers the write.
+#[inline]
+fn find_room(
+    ctx: &mut TentativeContext<'_>,
+    request: &WeakRequest,
+    accepted: Accepted,
+) -> Result<Accepted, NotAccepted> {
+    let WeakRequest { coordinator, incarnation, id, .. } = *request;
+    let bytes = accepted.reply.weight_bytes();
+    if ctx.outbox.must_defer_write(coordinator, bytes) {
+        ctx.outbox.defer_write(coordinator, incarnation, Awaited::Tentative(id), bytes);
+        return Err(NotAccepted::Over);
+    }
+    ctx.outbox.promise_reply(coordinator, None, id, bytes);
+    Ok(accepted)
 }
 
 /// Replies to a write that was not accepted.

@@ -36,12 +36,15 @@ const CONGESTION_BYTES: usize = 1024 * 1024;
 struct Load {
     bytes: usize,
     bulk_bytes: usize,
+    /// Those of large replies that travel whole.
+    reply_bytes: usize,
 }
 
 impl Load {
     fn add(&mut self, other: Load) {
         self.bytes += other.bytes;
         self.bulk_bytes += other.bulk_bytes;
+        self.reply_bytes += other.reply_bytes;
     }
 }
 
@@ -109,6 +112,21 @@ impl SendWindow {
         self.queued.bulk_bytes += bytes;
     }
 
+    /// Counts a large reply that was queued.
+    pub(crate) fn count_reply(&mut self, bytes: usize) {
+        self.queued.reply_bytes += bytes;
+    }
+
+    /// The bytes of the large replies that are queued or in flight.
+    pub(crate) fn reply_bytes(&self) -> usize {
+        self.queued.reply_bytes + self.in_flight.reply_bytes
+    }
+
+    /// Whether another large reply may be queued. Other data does not count, so it starves none.
+    pub(crate) fn has_room_for_reply(&self) -> bool {
+        self.reply_bytes() < self.size_bytes + CONGESTION_BYTES
+    }
+
     /// Counts a frame of the current flush, with whatever it carries.
     pub(crate) fn count_frame(&mut self, bytes: usize) {
         self.queued.bytes += bytes;
@@ -119,7 +137,9 @@ impl SendWindow {
         let queued = std::mem::take(&mut self.queued);
         self.unmarked.add(queued);
         self.in_flight.add(queued);
-        let is_due = self.unmarked.bytes >= CHUNK_BYTES || self.is_limited && self.unmarked.bulk_bytes > 0;
+        let is_due = self.unmarked.bytes >= CHUNK_BYTES
+            || self.unmarked.reply_bytes > 0
+            || self.is_limited && self.unmarked.bulk_bytes > 0;
         if !is_due || self.flights.len() >= MAX_UNANSWERED_PINGS {
             return false;
         }
@@ -177,6 +197,7 @@ impl SendWindow {
         for flight in self.flights.drain(..count) {
             self.in_flight.bytes -= flight.load.bytes;
             self.in_flight.bulk_bytes -= flight.load.bulk_bytes;
+            self.in_flight.reply_bytes -= flight.load.reply_bytes;
             ahead_bytes = Some(flight.ahead_bytes);
         }
         debug_assert_eq!(
@@ -229,6 +250,7 @@ impl SendWindow {
         }
         assert_eq!(self.in_flight.bytes, load.bytes, "a send window has miscounted its bytes");
         assert_eq!(self.in_flight.bulk_bytes, load.bulk_bytes, "a send window has miscounted its bulk data");
+        assert_eq!(self.in_flight.reply_bytes, load.reply_bytes, "a send window has miscounted its replies");
     }
 }
 

@@ -101,6 +101,7 @@ impl Layout {
             | Message::LeasesWanted(_)
             | Message::LeasesGranted(_)
             | Message::Parcel(..)
+            | Message::Deferred { .. }
             | Message::Ping { .. }
             | Message::Pong { .. }
             | Message::TwoPhase { step: TwoPhaseStep::Answered { .. }, .. }

@@ -10,7 +10,7 @@ fn careful(nodes: u64) -> Cluster {
         status["tls"] = json!("required");
         status["memory_limit_bytes"] = json!(512 * MIB);
         status["process"] = json!({ "uptime_s": 3_600, "backup_age_s": 60, "connections": { "limit": 100 },
-            "setup": { "has_admin_password": true, "was_scraped": true, "available_memory_bytes": 768 * MIB } });
+            "setup": { "has_admin_password": true, "was_scraped": true, "available_memory_bytes": 1_152 * MIB } });
     })
 }
 
@@ -28,7 +28,7 @@ fn each_missing_precaution_is_a_note_and_no_finding() {
         ("zone_missing", careful(3).member(2, "zone", Value::Null)),
         ("join_incomplete", setup("is_join_incomplete", json!(true))),
         ("shards_too_few", careful(7)),
-        ("headroom_low", setup("available_memory_bytes", json!(767 * MIB))),
+        ("headroom_low", setup("available_memory_bytes", json!(1_151 * MIB))),
         ("file_limit_low", careful(3).at(2, |it| it["process"]["connections"]["file_limit"] = json!(256))),
         ("storage_volatile", setup("storage", json!("volatile"))),
         ("storage_remote", setup("storage", json!("remote"))),

@@ -474,7 +474,7 @@ impl Calls {
         core: &mut Core,
         resp: &mut RespFrontend,
         connection: ConnectionId,
-        (outcome, achieved): Completion,
+        (mut outcome, achieved): Completion,
         now: Now,
     ) {
         let Some(call) = self.in_flight.remove(&connection) else { return };
@@ -496,6 +496,9 @@ impl Calls {
                 }
             }
             Outcome::Failed(failure) => tally.failed(call.level, failure.kind),
+        }
+        if let Outcome::Done { reply, .. } = &mut outcome {
+            resp.reply_budget().share_in(reply);
         }
         drop(call.responder.send((outcome, achieved)));
         core.step(now, Input::ConnectionClosed { connection });

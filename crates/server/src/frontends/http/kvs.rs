@@ -12,7 +12,7 @@ use super::preconditions::Met;
 use super::problem::{CONTENT_CODING, Problem};
 use super::response_headers::ResponseMeta;
 use super::uploads::BodyLimit;
-use super::{downloads, listing, query};
+use super::{listing, query, uploads};
 use axum::Extension;
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
@@ -63,10 +63,7 @@ pub(super) async fn get(
     let is_there = matches!(reply, Reply::Bulk(_));
     let response = match reply {
         Reply::Bulk(value) => match options.preconditions.for_read(meta.certificate.version) {
-            Met::Yes => {
-                let body = downloads::body(value, &caller.app.large_replies)?;
-                ([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response()
-            }
+            Met::Yes => ([(header::CONTENT_TYPE, "application/octet-stream")], value).into_response(),
             Met::Failed => precondition_failed().into_response(),
             Met::NotModified => StatusCode::NOT_MODIFIED.into_response(),
         },
@@ -78,8 +75,8 @@ pub(super) async fn get(
 
 /// Writes a value.
 ///
-/// It may have 64 MiB. One above 8 MiB cannot be written at a weak level, and may have to wait
-/// until the node has memory for it.
+/// It may have 64 MiB, and may have to wait until the node has memory for it. One above 8 MiB
+/// cannot be written at a weak level.
 #[utoipa::path(put, path = "/kvs/{key}", operation_id = "put_key", tag = "kvs", request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     params(
         ("key" = String, Path, description = "The key, percent-encoded. Browsers normalize the path segments . and .., so for those keys use /kvs/?key=.."),
@@ -113,7 +110,7 @@ pub(super) async fn put(
     let options = Options::read(&headers, &uri)?;
     check_complete_and_unencoded(&headers)?;
     let limit = BodyLimit { bytes: MAX_LARGE_VALUE_BYTES, copies: 1, error: value_too_long };
-    let (value, _held) = caller.app.bodies.read(&headers, body, limit).await?;
+    let (value, _held) = uploads::read(&caller.app.budgets.requests, &headers, body, limit).await?;
     let label = caller.label("put", Database::MAIN, &["SET".into(), key.clone(), value.clone()]);
     let expiry = options.expiry;
     let condition = options.preconditions.for_put();

@@ -11,8 +11,8 @@ use super::handoff::Handoff;
 use super::opening::{Incoming, Opened};
 use super::overflow::Overflow;
 use super::pause::{PauseControl, PauseGuard};
+use super::slow_readers::Watched;
 use super::{Settings, router};
-use crate::security::tls::handshakes::Handshakes;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -58,9 +58,8 @@ impl HttpThread {
         listener.set_nonblocking(true)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
         let (stop, stopping) = watch::channel(false);
-        let handshakes = settings.handshakes.clone();
         let streams = EventStreams::new(open, max_clients, stopping.clone());
-        let app = router(handoff, settings, streams.clone());
+        let app = router(handoff, settings.clone(), streams.clone());
         let pause = Arc::new(PauseControl::default());
         let control = pause.clone();
         let thread = std::thread::Builder::new().name("quartet-http".into()).spawn(move || {
@@ -70,7 +69,7 @@ impl HttpThread {
                     Ok(listener) => {
                         serve(
                             listener,
-                            handshakes,
+                            settings,
                             app,
                             streams,
                             max_clients.div_ceil(RESERVE_DIVISOR),
@@ -139,7 +138,7 @@ impl Drop for Counted {
 
 async fn serve(
     listener: TcpListener,
-    handshakes: Option<Arc<Handshakes>>,
+    Settings { handshakes, budgets, .. }: Settings,
     app: axum::Router,
     streams: Arc<EventStreams>,
     reserve: usize,
@@ -171,6 +170,7 @@ async fn serve(
         let mut counted = Counted::new(&streams.clients, &metrics, remote.ip());
         let service = TowerToHyperService::new(app.clone());
         let mut stopping = stopping.clone();
+        let replies = budgets.replies.clone();
         connections.spawn(async move {
             let opened = tokio::select! {
                 opened = incoming.open(|| ()) => opened,
@@ -188,7 +188,8 @@ async fn serve(
                 .header_read_timeout(HEAD_TIMEOUT)
                 .half_close(true)
                 .max_buf_size(BUFFER_BYTES);
-            let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+            let mut connection =
+                pin!(builder.serve_connection(TokioIo::new(Watched::new(stream, replies)), service));
             tokio::select! {
                 _ = connection.as_mut() => return,
                 _ = stopping.changed() => {}

@@ -15,7 +15,7 @@
 //!   probes, status and metrics. `watch` responds with an `event_stream`, and `listing` can add
 //!   `key_details`.
 //! * `commands`: any command, through the Redis frontend.
-//! * `uploads`, `downloads`: the memory of request bodies and of large values in responses.
+//! * `uploads`: the memory of request bodies. `slow_readers`: clients that do not read responses.
 //! * `problem`: errors as problem documents (RFC 9457) with stable codes.
 //! * `openapi`, `parameters`, `links`: `/openapi.json`.
 
@@ -27,7 +27,6 @@ mod conflicts;
 mod cross_site;
 mod dashboard;
 mod doctor;
-mod downloads;
 mod event_stream;
 mod faults;
 mod handoff;
@@ -52,6 +51,7 @@ mod problem;
 mod query;
 mod response_headers;
 mod settings;
+mod slow_readers;
 mod uploads;
 mod watch;
 mod whoami;
@@ -73,11 +73,10 @@ use event_stream::EventStreams;
 use problem::Problem;
 use proto::acl::User;
 use proto::request::level::Ladder;
+use resp::Budgets;
 use resp::security::Security;
-use resp::{LargeReplies, LargeValues};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
-use uploads::Uploads;
 
 /// The settings of this frontend.
 #[derive(Clone)]
@@ -96,8 +95,8 @@ pub(crate) struct Settings {
     pub watchdog: Arc<Watchdog>,
     /// The way to the conflict file.
     pub conflicts: Arc<ConflictQueue>,
-    /// The memory for large values, which Redis clients share.
-    pub large_values: LargeValues,
+    /// The memory for requests and replies, which Redis clients share.
+    pub budgets: Budgets,
 }
 
 /// Shared by all handlers.
@@ -109,10 +108,7 @@ struct AppState {
     ladder: Ladder,
     watchdog: Arc<Watchdog>,
     allowed_hosts: AllowedHosts,
-    bodies: Arc<Uploads>,
-    large_replies: LargeReplies,
-    /// The room for large responses to commands, in KiB, so that it counts in 32 bits.
-    responses: Arc<Semaphore>,
+    budgets: Budgets,
     streams: Arc<EventStreams>,
     conflicts: Arc<ConflictQueue>,
     /// One request at a time reads the conflict file, which bounds their memory and threads.
@@ -120,9 +116,8 @@ struct AppState {
 }
 
 fn router(handoff: Handoff, settings: Settings, streams: Arc<EventStreams>) -> Router {
-    let Settings { security, metrics_password, ladder, watchdog, conflicts, large_values, .. } = settings;
+    let Settings { security, metrics_password, ladder, watchdog, conflicts, budgets, .. } = settings;
     let conflict_readers = Arc::new(Semaphore::new(1));
-    let bodies = Arc::new(Uploads::new(large_values.requests));
     let app = AppState {
         handoff,
         security,
@@ -130,9 +125,7 @@ fn router(handoff: Handoff, settings: Settings, streams: Arc<EventStreams>) -> R
         ladder,
         watchdog,
         allowed_hosts: settings.allowed_hosts,
-        bodies,
-        large_replies: large_values.replies,
-        responses: Arc::new(Semaphore::new(crate::limits::MAX_HTTP_RESPONSE_BYTES / 1024)),
+        budgets,
         streams,
         conflicts,
         conflict_readers,

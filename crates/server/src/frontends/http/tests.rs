@@ -46,7 +46,7 @@ fn send_with_limit(limit: usize, request: &'static str, password: Option<&str>) 
     let settings = Settings {
         security,
         conflicts,
-        large_values: LargeValues::new(metrics.clone()),
+        budgets: Budgets::new(metrics.clone()),
         allowed_hosts: AllowedHosts::of(&config),
         handshakes: None,
         metrics_password: None,

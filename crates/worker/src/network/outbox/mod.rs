@@ -17,6 +17,7 @@ pub(crate) use weights::weight_bytes;
 
 use super::absences::Absences;
 use super::parcels::Offered;
+use super::reply_room::ReplyRoom;
 use super::round_trips::RoundTrips;
 use super::send_window::SendWindow;
 use crate::health::Standings;
@@ -72,6 +73,7 @@ pub struct Outbox {
     routes: Routes,
     absences: Absences,
     offered: Offered,
+    room: ReplyRoom,
     excused: Excused,
     /// When a slow command or a large frame was last known to hold up each node's replies.
     held_up: SmallMap<NodeId, Mono>,
@@ -454,6 +456,7 @@ impl Outbox {
         for window in self.windows.values() {
             window.check_invariants();
         }
+        self.room.check_invariants();
     }
 }
 

@@ -46,7 +46,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::ReadBundle(bundle) => {
                 bundle.legs.iter().flat_map(|leg| &leg.keys).map(|key| key.len() + 1).sum()
             }
-            Message::BundleReply(reply) => reply.values.iter().flatten().map(|value| value.len() + 2).sum(),
+            Message::BundleReply(reply) => reply.weight_bytes(),
             Message::Evict { victims, .. } => victims.weight_bytes(),
             Message::Pull { pull, .. } => pull.scope.bytes().len(),
             Message::Pulled { pulled, .. } => pulled.weight_bytes(),
@@ -65,7 +65,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::Health(report) => report.slow_peers.len() * 4 + report.outdated.len() * 2,
             Message::LeasesWanted(wanted) => wanted.requests.len() * 24,
             Message::Parcel(_, ParcelStep::Chunk { bytes, .. }) => bytes.len(),
-            Message::Parcel(..) => 0,
+            Message::Parcel(..) | Message::Deferred { .. } => 0,
             Message::LeasesGranted(granted) => granted.grants.len() * 16,
             Message::ShardWeights { weights } => weights.len() * 12,
             Message::Idle { leads, follows } => leads.len_bytes() + follows.len_bytes(),

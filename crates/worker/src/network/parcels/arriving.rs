@@ -104,6 +104,7 @@ impl Arriving {
         }
         let whole = whole?;
         reached(Mark::ParcelDelivered);
+        outbox.room_mut().take(whole.len());
         self.release(at, now, outbox);
         unpack(&whole)
     }
@@ -123,6 +124,7 @@ impl Arriving {
         now: Mono,
         outbox: &mut Outbox,
     ) -> Vec<Awaited> {
+        self.resume(now, outbox);
         let is_over = |parcel: &Parcel| !is_awaited(parcel.request) || now - parcel.progressed >= SILENCE;
         while let Some(at) = self.0.iter().rposition(is_over) {
             self.release(at, now, outbox);
@@ -151,11 +153,39 @@ impl Arriving {
         self.fetch_next(parcel.from.node(), now, outbox);
     }
 
+    /// Fetches the next parcel of each node that is sending none, as far as there is room.
+    pub fn resume(&mut self, now: Mono, outbox: &mut Outbox) {
+        let mut nodes = Vec::new();
+        for parcel in &self.0 {
+            if !nodes.contains(&parcel.from.node()) {
+                nodes.push(parcel.from.node());
+            }
+        }
+        for node in nodes {
+            self.fetch_next(node, now, outbox);
+        }
+    }
+
+    /// The requests whose parcels are not being fetched yet.
+    pub fn unfetched(&self) -> impl Iterator<Item = Awaited> {
+        self.0.iter().filter(|parcel| parcel.fetched.is_none()).map(|parcel| parcel.request)
+    }
+
     fn fetch_next(&mut self, node: NodeId, now: Mono, outbox: &mut Outbox) {
-        if let Some(oldest) = self.0.iter_mut().find(|parcel| parcel.from.node() == node)
-            && oldest.fetched.is_none()
-        {
-            oldest.fetch(now, outbox);
+        let is_from_node = |parcel: &Parcel| parcel.from.node() == node;
+        let Some(oldest) = self.0.iter().position(is_from_node).filter(|at| self.0[*at].fetched.is_none())
+        else {
+            return;
+        };
+        // A batch holds locks while it waits for a vote, so that must not wait for any client.
+        let has_vote = self.0.iter().any(|it| is_from_node(it) && matches!(it.request, Awaited::Vote(..)));
+        let arriving_bytes: usize = self.0.iter().map(|parcel| parcel.content.received_bytes()).sum();
+        if has_vote || outbox.room().free_bytes() > arriving_bytes {
+            return self.0[oldest].fetch(now, outbox);
+        }
+        // This wait is not the sender's silence.
+        for parcel in self.0.iter_mut().filter(|parcel| is_from_node(parcel)) {
+            parcel.progressed = now;
         }
     }
 }

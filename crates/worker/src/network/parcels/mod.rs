@@ -2,7 +2,8 @@
 //!
 //! One frame with such a reply would hold up everything else on its link. So the outbox keeps the
 //! reply and offers it (`offered`), and the coordinator's worker fetches it as bulk data
-//! (`arriving`). It fetches one parcel from each node at a time, which bounds the memory of both.
+//! (`arriving`). It fetches one parcel from each node at a time, and begins only while its clients
+//! have room.
 //!
 //! Safety does not depend on this. A parcel that is lost is a reply that is lost, and its request
 //! is repeated as usual.
@@ -15,6 +16,7 @@ pub use arriving::{Arriving, Chunk};
 pub(crate) use offered::Offered;
 
 use proto::ids::Incarnation;
+use proto::legacy::two_phase::TwoPhaseStep;
 use proto::peer::sequencer::{BatchMessage, SEQUENCER_CHANNEL};
 use proto::peer::{Awaited, Message};
 use proto::request::outcome::Outcome;
@@ -25,6 +27,19 @@ use std::time::Duration;
 const SILENCE: Duration = Duration::from_secs(5);
 /// How often the coordinator's worker renews a parcel.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The weight of the replies in a message.
+#[inline]
+pub(crate) fn reply_bytes(message: &mut Message) -> usize {
+    match message {
+        Message::TwoPhase { step: TwoPhaseStep::Answered { outcome: Some(outcome), .. }, .. } => {
+            outcome.weight_bytes()
+        }
+        Message::SequencerReplies { replies, .. } => replies.iter().map(|it| it.outcome.weight_bytes()).sum(),
+        Message::BundleReply(reply) => reply.weight_bytes(),
+        _ => replies_in(message).map_or(0, |(_, replies)| replies.iter().map(Reply::weight_bytes).sum()),
+    }
+}
 
 /// The request to which a message replies, and its outcome, if it can be a parcel.
 #[inline]

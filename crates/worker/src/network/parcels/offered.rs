@@ -6,7 +6,7 @@
 //! Invariant: a request has at most one parcel, however often it is repeated.
 
 use super::packing::pack;
-use super::{SILENCE, replies_in, reply_in};
+use super::{SILENCE, replies_in, reply_bytes, reply_in};
 use crate::limits::{MAX_PARCEL_BYTES, MAX_PARCELS};
 use crate::network::outbox::weight_bytes;
 use bytes::Bytes;
@@ -16,7 +16,6 @@ use proto::peer::{Awaited, Message, ParcelId, ParcelStep};
 use proto::request::error::{ErrorKind, Failure};
 use proto::request::outcome::Outcome;
 use proto::time::Mono;
-use proto::values::reply::Reply;
 
 /// The parcels of one worker.
 #[derive(Debug, Default)]
@@ -76,8 +75,7 @@ impl Offered {
     /// whole.
     #[inline]
     pub(crate) fn offer_if_large(&mut self, to: CoordinatorId, message: &mut Message) {
-        let bytes_of = |(_, replies): (_, &mut [Reply])| replies.iter().map(Reply::weight_bytes).sum();
-        if replies_in(message).map_or(0, bytes_of) > self.chunking.whole_bytes {
+        if reply_bytes(message) > self.chunking.whole_bytes {
             self.offer(to, message);
         }
     }

@@ -13,8 +13,7 @@ use super::access::Caller;
 use super::options::Options;
 use super::problem::Problem;
 use super::response_headers::ResponseMeta;
-use super::uploads::BodyLimit;
-use crate::limits::MAX_UNCOUNTED_RESPONSE_BYTES;
+use super::uploads::{self, BodyLimit};
 use axum::Extension;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
@@ -26,9 +25,8 @@ use proto::limits::MAX_LARGE_COMMAND_BYTES;
 use proto::request::command::InSession;
 use proto::request::session::BadToken;
 use proto::values::database::Database;
-use resp::ExchangeRequest;
+use resp::{Counted, ExchangeRequest};
 use results::Encoding;
-use tokio::sync::OwnedSemaphorePermit;
 
 const PREFIX: &str = "/redis";
 /// The session token under the name that Upstash's clients return by themselves.
@@ -111,10 +109,10 @@ async fn respond(
     let error = || body::too_large("a body", MAX_LARGE_COMMAND_BYTES, "bytes");
     // A value is in memory as JSON, decoded, and in RESP.
     let limit = BodyLimit { bytes: MAX_LARGE_COMMAND_BYTES, copies: 3, error };
-    let (body, _held) = caller.app.bodies.read(headers, body, limit).await?;
+    let (body, _held) = uploads::read(&caller.app.budgets.requests, headers, body, limit).await?;
     let commands = Commands::parse(&body, shape)?;
     if shape == Shape::DryRun {
-        let body = hold(caller, dry_run::body(&caller.account.user, &commands, database))?;
+        let body = hold(caller, dry_run::body(&caller.account.user, &commands, database));
         return Ok(([(header::CONTENT_TYPE, encoding.media_type())], body).into_response());
     }
     if options.client.is_some() && !commands.take_request_id(shape, database) {
@@ -151,7 +149,7 @@ async fn respond(
     };
     let mut replies = result.map_err(|failure| Problem::from_failure(&failure))?;
     let body = results::body(&mut replies, shape, commands.errors(), &commands.writes(shape), encoding)
-        .and_then(|body| hold(caller, body));
+        .map(|body| hold(caller, body));
     let response = body.map(|body| ([(header::CONTENT_TYPE, encoding.media_type())], body)).into_response();
     Ok(match replies.served {
         Some((certificate, achieved)) => ResponseMeta { certificate, achieved }.add_to(response, false),
@@ -179,11 +177,11 @@ fn encoding(headers: &HeaderMap) -> Result<Encoding, Problem> {
     Err(Problem::bad_request("bad_header", why))
 }
 
-/// Counts a large response in the frontend's budget until it is written.
-fn hold(caller: &Caller, json: Vec<u8>) -> Result<Bytes, Problem> {
+/// Counts a response in the node's budget for replies until it is written.
+fn hold(caller: &Caller, json: Vec<u8>) -> Bytes {
     struct Held {
         json: Vec<u8>,
-        _share: OwnedSemaphorePermit,
+        _counted: Counted,
     }
 
     impl AsRef<[u8]> for Held {
@@ -192,14 +190,7 @@ fn hold(caller: &Caller, json: Vec<u8>) -> Result<Bytes, Problem> {
         }
     }
 
-    if json.len() <= MAX_UNCOUNTED_RESPONSE_BYTES {
-        return Ok(json.into());
-    }
-    let share = caller.app.responses.clone().try_acquire_many_owned((json.len() / 1024) as u32);
-    share.map(|_share| Bytes::from_owner(Held { json, _share })).map_err(|_| {
-        let why = "the commands have run, but the node has no room for their response; request less at once";
-        Problem { maybe_applied: true, ..Problem::new(StatusCode::GATEWAY_TIMEOUT, "unknown", why) }
-    })
+    Bytes::from_owner(Held { _counted: caller.app.budgets.replies.count(json.len()), json })
 }
 
 /// Parses a request as the handler does; for the fuzz targets.

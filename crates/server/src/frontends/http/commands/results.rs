@@ -177,7 +177,12 @@ mod tests {
     use super::*;
 
     fn pipeline(encoded: &[u8], count: usize, encoding: Encoding) -> serde_json::Value {
-        let mut replies = Replies { encoded: encoded.into(), is_interrupted: false, served: None };
+        let mut replies = Replies {
+            encoded: encoded.into(),
+            counted: resp::ReplyBudget::default().count(0),
+            is_interrupted: false,
+            served: None,
+        };
         serde_json::from_slice(
             &body(&mut replies, Shape::Pipeline, std::iter::repeat_n(None, count), &[false, true], encoding)
                 .unwrap(),
@@ -200,8 +205,12 @@ mod tests {
     #[test]
     fn a_command_that_was_not_sent_keeps_its_place() {
         let response = |encoding| {
-            let mut replies =
-                Replies { encoded: b":1\r\n$1\r\nv\r\n"[..].into(), is_interrupted: false, served: None };
+            let mut replies = Replies {
+                encoded: b":1\r\n$1\r\nv\r\n"[..].into(),
+                counted: resp::ReplyBudget::default().count(0),
+                is_interrupted: false,
+                served: None,
+            };
             let errors = [None, Some("ERR bad"), None].into_iter();
             String::from_utf8(body(&mut replies, Shape::Pipeline, errors, &[], encoding).unwrap()).unwrap()
         };

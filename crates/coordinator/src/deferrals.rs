@@ -1,0 +1,230 @@
+//! The requests that wait for room for their large replies (`docs/internals/client-memory.md`).
+//!
+//! A node without room *defers* a request: it drops the reply to a read, or returns a write, and
+//! names the size. This table *releases* such requests, so that they are sent again, while this
+//! worker's clients have room. The oldest goes first, but a small one that fits may pass it.
+//!
+//! The room of another node is unknown. So each node has a window for the released bytes, which
+//! grows with each reply, and halves when a released request is deferred again.
+//!
+//! Invariant: a request is either waiting or released, and in the queue of one node.
+
+use crate::life_cycle::RecordId;
+use proto::ids::NodeId;
+use proto::time::Mono;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The bounds of the pause after a node has deferred the only released request again.
+const MIN_PAUSE: Duration = Duration::from_millis(10);
+const MAX_PAUSE: Duration = Duration::from_millis(320);
+/// If a released request gets no response for this long, its node may be gone. All requests of that
+/// node then go their usual way, to another replica or to their deadlines.
+const SILENCE: Duration = Duration::from_secs(1);
+
+/// A deferred write, or one deferred read of a request. They are ordered by age.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Deferred {
+    pub(crate) record: RecordId,
+    /// The number of the read, unless it is a write.
+    pub(crate) read: Option<u64>,
+}
+
+/// The requests that one node has deferred.
+#[derive(Debug, Default)]
+struct Queue {
+    waiting: BTreeMap<Deferred, usize>,
+    by_size: BTreeSet<(usize, Deferred)>,
+    /// With their sizes, and when they were released or last known to be on their way.
+    released: BTreeMap<Deferred, (usize, Mono)>,
+    released_bytes: usize,
+    window_bytes: usize,
+    pause: Duration,
+    paused_until: Mono,
+    /// Whether the last released request has passed the oldest, which therefore comes next.
+    has_passed: bool,
+}
+
+impl Queue {
+    fn remove_waiting(&mut self, request: Deferred) -> Option<usize> {
+        let bytes = self.waiting.remove(&request)?;
+        self.by_size.remove(&(bytes, request));
+        Some(bytes)
+    }
+
+    fn remove_released(&mut self, request: Deferred) -> Option<usize> {
+        let (bytes, _) = self.released.remove(&request)?;
+        self.released_bytes -= bytes;
+        Some(bytes)
+    }
+
+    /// The request to release next, and whether it is one that passes the oldest.
+    fn next(&self, room_bytes: usize, now: Mono) -> Option<(bool, Deferred)> {
+        if now < self.paused_until || self.released_bytes > self.window_bytes {
+            return None;
+        }
+        let (oldest, oldest_bytes) = self.waiting.first_key_value()?;
+        let (bytes, smallest) = self.by_size.first()?;
+        let passes = !self.has_passed && *bytes <= room_bytes.min(*oldest_bytes) / 2;
+        Some((passes, if passes { *smallest } else { *oldest }))
+    }
+}
+
+/// The deferred requests of one worker.
+#[derive(Debug, Default)]
+pub(crate) struct Deferrals {
+    queues: BTreeMap<NodeId, Queue>,
+}
+
+impl Deferrals {
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.queues.is_empty()
+    }
+
+    /// Adds a request that this node has deferred.
+    pub(crate) fn add(&mut self, node: NodeId, request: Deferred, bytes: usize, now: Mono) {
+        for queue in self.queues.values_mut() {
+            queue.remove_waiting(request);
+            if queue.remove_released(request).is_some() {
+                queue.window_bytes /= 2;
+                if queue.released.is_empty() {
+                    queue.pause = (2 * queue.pause).clamp(MIN_PAUSE, MAX_PAUSE);
+                    queue.paused_until = now + queue.pause;
+                }
+            }
+        }
+        let queue = self.queues.entry(node).or_default();
+        queue.waiting.insert(request, bytes);
+        queue.by_size.insert((bytes, request));
+    }
+
+    /// Removes a request that has its reply, or has ended.
+    pub(crate) fn remove(&mut self, request: Deferred) {
+        self.queues.retain(|_, queue| {
+            queue.remove_waiting(request);
+            if let Some(bytes) = queue.remove_released(request) {
+                queue.window_bytes = queue.window_bytes.saturating_add(bytes / 4);
+                queue.pause = Duration::ZERO;
+            }
+            !queue.waiting.is_empty() || !queue.released.is_empty()
+        });
+    }
+
+    pub(crate) fn is_waiting(&self, request: Deferred) -> bool {
+        self.queues.values().any(|queue| queue.waiting.contains_key(&request))
+    }
+
+    pub(crate) fn is_released(&self, request: Deferred) -> bool {
+        self.queues.values().any(|queue| queue.released.contains_key(&request))
+    }
+
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = Deferred> {
+        self.queues.values().flat_map(|queue| queue.waiting.keys().copied())
+    }
+
+    /// The waiting and the released requests.
+    pub(crate) fn all(&self) -> impl Iterator<Item = Deferred> {
+        self.waiting().chain(self.queues.values().flat_map(|queue| queue.released.keys().copied()))
+    }
+
+    /// How much of this room the released requests leave.
+    pub(crate) fn room_left(&self, free_bytes: usize) -> usize {
+        free_bytes.saturating_sub(self.queues.values().map(|queue| queue.released_bytes).sum())
+    }
+
+    fn next(&self, free_bytes: usize, now: Mono) -> Option<(NodeId, Deferred)> {
+        let room_bytes = self.room_left(free_bytes);
+        if room_bytes == 0 {
+            return None;
+        }
+        let candidates = self.queues.iter().filter_map(|(node, it)| Some((it.next(room_bytes, now)?, *node)));
+        let ((_, request), node) = candidates.min_by_key(|((passes, request), _)| (!passes, *request))?;
+        Some((node, request))
+    }
+
+    /// Whether `release` would find a request.
+    pub(crate) fn can_release(&self, free_bytes: usize, now: Mono) -> bool {
+        self.next(free_bytes, now).is_some()
+    }
+
+    /// Releases the next request, if there is room. The caller sends it again.
+    pub(crate) fn release(&mut self, free_bytes: usize, now: Mono) -> Option<Deferred> {
+        let (node, request) = self.next(free_bytes, now)?;
+        let queue = self.queues.get_mut(&node)?;
+        queue.has_passed = queue.waiting.keys().next() != Some(&request);
+        let bytes = queue.remove_waiting(request)?;
+        queue.released.insert(request, (bytes, now));
+        queue.released_bytes += bytes;
+        Some(request)
+    }
+
+    /// Records that the reply to a released request is on its way.
+    pub(crate) fn note_progress(&mut self, request: Deferred, now: Mono) {
+        for queue in self.queues.values_mut() {
+            if let Some((_, since)) = queue.released.get_mut(&request) {
+                *since = now;
+            }
+        }
+    }
+
+    /// Gives up the queues of the nodes that are silent, although nothing holds up their replies.
+    /// Returns the requests that have waited there.
+    pub(crate) fn take_stranded(&mut self, is_held_up: impl Fn(NodeId) -> bool, now: Mono) -> Vec<Deferred> {
+        let is_silent = |node: &NodeId, queue: &mut Queue| {
+            if is_held_up(*node) {
+                for (_, since) in queue.released.values_mut() {
+                    *since = now;
+                }
+            }
+            queue.released.values().map(|(_, since)| *since).max().is_some_and(|at| now - at >= SILENCE)
+        };
+        self.queues.extract_if(.., is_silent).flat_map(|(_, queue)| queue.waiting.into_keys()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NODE: NodeId = NodeId(2);
+    const MIB: usize = 1 << 20;
+
+    fn write(id: u64) -> Deferred {
+        Deferred { record: RecordId(id), read: None }
+    }
+
+    fn with_sizes(sizes: &[usize]) -> Deferrals {
+        let mut deferrals = Deferrals::default();
+        for (id, bytes) in (1..).zip(sizes) {
+            deferrals.add(NODE, write(id), *bytes, Mono(0));
+        }
+        deferrals
+    }
+
+    #[test]
+    fn small_requests_pass_the_oldest_without_starving_it() {
+        let mut deferrals = with_sizes(&[8 * MIB, 8 * MIB, MIB, MIB]);
+        assert_eq!(deferrals.release(0, Mono(0)), None);
+        let mut order = Vec::new();
+        while let Some(request) = deferrals.release(4 * MIB, Mono(0)) {
+            order.push(request.record.0);
+            deferrals.remove(request);
+        }
+        assert_eq!(order, [3, 1, 4, 2]);
+        assert!(deferrals.is_empty());
+    }
+
+    #[test]
+    fn a_node_that_defers_again_gets_a_pause_and_a_silent_one_loses_its_queue() {
+        let mut deferrals = with_sizes(&[MIB, MIB]);
+        assert_eq!(deferrals.release(usize::MAX, Mono(0)), Some(write(1)));
+        deferrals.add(NODE, write(1), MIB, Mono(0));
+        assert!(!deferrals.can_release(usize::MAX, Mono(0)));
+        let now = Mono(0) + MIN_PAUSE;
+        assert_eq!(deferrals.release(usize::MAX, now), Some(write(1)));
+        assert_eq!(deferrals.take_stranded(|_| true, now + SILENCE), []);
+        assert_eq!(deferrals.take_stranded(|_| false, now + 2 * SILENCE), [write(2)]);
+        assert!(deferrals.is_empty());
+    }
+}
