@@ -16,7 +16,7 @@
 //! Forced removal, and removal of an unreachable node, go to the metadata group directly.
 
 use crate::members::local_metadata::propose_metadata;
-use crate::members::protocol_version::{VersionProposer, member_versions, propose_version};
+use crate::members::protocol_version::{VersionProposer, common_version, first_version, propose_version};
 use crate::outputs::Outputs;
 use crate::siblings::Siblings;
 use bytes::Bytes;
@@ -241,8 +241,7 @@ impl Planner {
         if !replicas.leads_metadata() {
             return;
         }
-        // `None` is less than every version, so one unknown version leaves the result unknown.
-        let common = member_versions(facts).min().flatten();
+        let common = common_version(facts);
         if let Some(version) = self.version_proposer.poll(facts.metadata.protocol(), common, facts.now.mono) {
             propose_version(facts, outbox, version);
         }
@@ -264,7 +263,7 @@ pub(crate) fn request_change(facts: &Facts, outbox: &mut Outbox, change: &Change
         Change::Setting { .. } | Change::Settings(_) | Change::Users(_)
             if facts.routing.awaits_protocol() =>
         {
-            propose_version(facts, outbox, Versions::OURS.oldest);
+            propose_version(facts, outbox, first_version(facts));
             outbox.propose_to_metadata(&facts.routing, change);
         }
         _ => outbox.propose_to_metadata(&facts.routing, change),

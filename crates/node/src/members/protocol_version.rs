@@ -60,9 +60,22 @@ pub(crate) fn propose_version(facts: &Facts, outbox: &mut Outbox, version: u8) {
     outbox.propose_to_metadata(&facts.routing, &Change::Setting { name, value });
 }
 
+/// The newest version that all members offer, if this node knows it.
+pub(crate) fn common_version(facts: &Facts) -> Option<u8> {
+    // `None` is less than every version, so one unknown version leaves the result unknown.
+    member_versions(facts).min().flatten()
+}
+
+/// The version that a node proposes ahead of a change, if the cluster seems to have none. It may
+/// not lead, and so may not know all members. Only a founder of the cluster can be sure of them.
+pub(crate) fn first_version(facts: &Facts) -> u8 {
+    let is_founder = !facts.config.initial_versions.is_empty();
+    common_version(facts).filter(|_| is_founder).unwrap_or_default().max(Versions::OURS.oldest)
+}
+
 /// The newest version that each member offers, if this node knows it. A silent member does
 /// not count if it was replaced, or was removed and has no replicas: it will not return.
-pub(crate) fn member_versions(facts: &Facts) -> impl Iterator<Item = Option<u8>> {
+fn member_versions(facts: &Facts) -> impl Iterator<Item = Option<u8>> {
     let membership = &facts.metadata.membership;
     let is_gone = |node: NodeId| {
         facts.metadata.is_replaced(node)

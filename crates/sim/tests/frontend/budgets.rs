@@ -8,10 +8,14 @@ const MIB: usize = 1024 * 1024;
 const LARGE: usize = 9 * MIB;
 
 fn small_node() -> Node {
+    small_cluster(1)
+}
+
+fn small_cluster(nodes: usize) -> Node {
     let limit = |config: &mut worker::config::Config| config.memory_limit_bytes = Some(512 * MIB as u64);
-    let mut node = Node(World::scripted(Params::scripted(1, 4), limit));
+    let mut node = Node(World::scripted(Params::scripted(nodes, 4), limit));
     node.0.start_cluster().unwrap();
-    node.pass(200);
+    node.pass(if nodes == 1 { 200 } else { 5_000 });
     node
 }
 
@@ -209,11 +213,11 @@ fn fill_replies(node: &mut Node) -> Vec<Client> {
 #[test]
 fn a_read_of_several_shards_and_a_pipeline_of_weak_writes_wait_for_room() {
     const BYTES: usize = 40_000;
-    for commands in ["MGET a b", "GETEX@eventual a PERSIST; GETEX@eventual a PERSIST"] {
-        let mut node = small_node();
+    for commands in ["MGET a b", "MGET b c", "GETEX@eventual a PERSIST; GETEX@eventual a PERSIST"] {
+        let mut node = small_cluster(3);
         let client = node.connect();
         let value = "v".repeat(BYTES);
-        assert_eq!(node.call(&client, &format!("SET a {value}; SET b {value}")), "+OK +OK");
+        assert_eq!(node.call(&client, &format!("SET a {value}; SET b {value}; SET c {value}")), "+OK +OK +OK");
         let _readers = fill_replies(&mut node);
         assert!(node.call(&client, commands).is_empty(), "{commands}");
         node.pass(4_000);
