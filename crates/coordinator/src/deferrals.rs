@@ -7,6 +7,9 @@
 //! The room of another node is unknown. So each node has a window for the released bytes, which
 //! grows with each reply, and halves when a released request is deferred again.
 //!
+//! A read of several shards *holds* the replies of its finished legs, which take room too. The oldest
+//! request goes on regardless of them, so that such reads cannot wait for each other.
+//!
 //! Invariant: a request is either waiting or released, and in the queue of one node.
 
 use crate::life_cycle::RecordId;
@@ -21,6 +24,9 @@ const MAX_PAUSE: Duration = Duration::from_millis(320);
 /// If a released request gets no response for this long, its node may be gone. All requests of that
 /// node then go their usual way, to another replica or to their deadlines.
 const SILENCE: Duration = Duration::from_secs(1);
+
+/// A shorter reply of a leg is not counted as held.
+pub(crate) const MIN_HELD_BYTES: usize = 1024;
 
 /// A deferred write, or one deferred read of a request. They are ordered by age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,12 +80,34 @@ impl Queue {
 #[derive(Debug, Default)]
 pub(crate) struct Deferrals {
     queues: BTreeMap<NodeId, Queue>,
+    held: BTreeMap<RecordId, usize>,
+    held_bytes: usize,
 }
 
 impl Deferrals {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         self.queues.is_empty()
+    }
+
+    /// Counts the reply of a leg until its request has them all.
+    pub(crate) fn hold(&mut self, record: RecordId, bytes: usize) {
+        *self.held.entry(record).or_default() += bytes;
+        self.held_bytes += bytes;
+    }
+
+    #[inline]
+    pub(crate) fn end_hold(&mut self, record: RecordId) {
+        if self.held_bytes > 0 {
+            self.held_bytes -= self.held.remove(&record).unwrap_or(0);
+        }
+    }
+
+    /// Ends the holds of the requests that have ended without all their replies.
+    pub(crate) fn end_holds(&mut self, has_ended: impl Fn(RecordId) -> bool) {
+        for (_, bytes) in self.held.extract_if(.., |record, _| has_ended(*record)) {
+            self.held_bytes -= bytes;
+        }
     }
 
     /// Adds a request that this node has deferred.
@@ -128,19 +156,29 @@ impl Deferrals {
         self.waiting().chain(self.queues.values().flat_map(|queue| queue.released.keys().copied()))
     }
 
-    /// How much of this room the released requests leave.
+    /// How much of this room the released requests and the held replies leave.
     pub(crate) fn room_left(&self, free_bytes: usize) -> usize {
-        free_bytes.saturating_sub(self.queues.values().map(|queue| queue.released_bytes).sum())
+        free_bytes.saturating_sub(self.released_bytes() + self.held_bytes)
+    }
+
+    fn released_bytes(&self) -> usize {
+        self.queues.values().map(|queue| queue.released_bytes).sum()
+    }
+
+    fn oldest(&self) -> Option<RecordId> {
+        let firsts =
+            self.queues.values().flat_map(|it| [it.waiting.keys().next(), it.released.keys().next()]);
+        firsts.flatten().map(|request| request.record).min()
     }
 
     fn next(&self, free_bytes: usize, now: Mono) -> Option<(NodeId, Deferred)> {
-        let room_bytes = self.room_left(free_bytes);
-        if room_bytes == 0 {
+        if free_bytes <= self.released_bytes() {
             return None;
         }
+        let room_bytes = self.room_left(free_bytes);
         let candidates = self.queues.iter().filter_map(|(node, it)| Some((it.next(room_bytes, now)?, *node)));
         let ((_, request), node) = candidates.min_by_key(|((passes, request), _)| (!passes, *request))?;
-        Some((node, request))
+        (room_bytes > 0 || self.oldest() == Some(request.record)).then_some((node, request))
     }
 
     /// Whether `release` would find a request.
@@ -213,6 +251,20 @@ mod tests {
         }
         assert_eq!(order, [3, 1, 4, 2]);
         assert!(deferrals.is_empty());
+    }
+
+    #[test]
+    fn one_node_does_not_serve_later_reads_while_held_replies_fill_the_room() {
+        const OTHER: NodeId = NodeId(3);
+        let leg = |record, read| Deferred { record: RecordId(record), read: Some(read) };
+        let mut deferrals = Deferrals::default();
+        deferrals.add(OTHER, leg(1, 1), MIB, Mono(0));
+        deferrals.add(NODE, leg(2, 2), MIB, Mono(0));
+        deferrals.hold(RecordId(1), 8 * MIB);
+        assert_eq!(deferrals.release(4 * MIB, Mono(0)), Some(leg(1, 1)));
+        assert_eq!(deferrals.release(4 * MIB, Mono(0)), None);
+        deferrals.end_hold(RecordId(1));
+        assert_eq!(deferrals.release(4 * MIB, Mono(0)), Some(leg(2, 2)));
     }
 
     #[test]

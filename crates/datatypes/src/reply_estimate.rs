@@ -60,7 +60,7 @@ fn of_returning_write(state: &ShardState, write: &Write) -> usize {
 fn of_elements(state: &ShardState, key: &Bytes, count: usize) -> usize {
     let bytes = expanded_bytes_of(state, key) as usize;
     // Most values are so small that a second lookup would cost more than it could tell.
-    if bytes <= proto::limits::MAX_SMALL_BYTES / 16 {
+    if bytes <= proto::limits::MAX_SMALL_REPLY_BYTES / 5 {
         return bytes;
     }
     match elements_of(state, key) {

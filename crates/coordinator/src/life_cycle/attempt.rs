@@ -8,6 +8,7 @@
 use crate::atomic_reads::{AtomicRead, linearizable};
 use crate::connections::OrderingClass;
 use crate::deferrals::Deferred;
+use crate::deferrals::MIN_HELD_BYTES;
 use crate::life_cycle::ending::Ending;
 use crate::life_cycle::{Record, RecordId, State, Wakeup};
 use crate::plan::{Gather, Operation};
@@ -364,9 +365,14 @@ impl Coordinator {
         }
         let certificate =
             if let Outcome::Done { certificate, .. } = outcome { Some(certificate) } else { None };
+        attempt.missing -= 1;
+        if attempt.missing == 0 {
+            self.deferrals.end_hold(id.record);
+        } else if let bytes @ MIN_HELD_BYTES.. = outcome.weight_bytes() {
+            self.deferrals.hold(id.record, bytes);
+        }
         leg.outcome = Some(outcome);
         leg.early = None;
-        attempt.missing -= 1;
         let connection = *connection;
         let group = leg.group;
         let is_last = attempt.missing == 0;

@@ -313,6 +313,7 @@ impl Coordinator {
 
     /// Gives the waiting requests time, and forgets those that have ended. Called once per tick.
     pub fn tick_deferred(&mut self, outbox: &Outbox) {
+        self.deferrals.end_holds(|record| self.requests.peek(record).is_none());
         if self.deferrals.is_empty() {
             return;
         }

@@ -6,14 +6,12 @@
 use super::Budgets;
 use super::claims::Claims;
 use crate::limits::MAX_REPLY_BYTES;
-use proto::limits::MAX_SMALL_BYTES;
+use proto::limits::MAX_SMALL_REPLY_BYTES;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Smaller changes are not published, so that threads rarely write to shared memory.
 const STEP_BYTES: usize = 256 * 1024;
-/// What a connection may leave unread even if the budget is full.
-const MIN_UNREAD_BYTES: usize = 4 * MAX_SMALL_BYTES;
 
 /// The accounts of one frontend.
 #[derive(Debug)]
@@ -52,7 +50,11 @@ impl Buffers {
     /// How many reply bytes any one connection may leave unread now. One that does not read takes
     /// at most half of the room that it finds.
     pub(crate) fn unread_allowance(&self) -> usize {
-        if self.are_replies_crowded() { self.free_reply_bytes().max(MIN_UNREAD_BYTES) } else { usize::MAX }
+        if self.are_replies_crowded() {
+            self.free_reply_bytes().max(MAX_SMALL_REPLY_BYTES)
+        } else {
+            usize::MAX
+        }
     }
 
     /// Above so many bytes in its connections, the node disconnects clients at once. Only messages

@@ -99,6 +99,7 @@ impl Claims {
         } else if held_bytes < claim.bytes || !wants_input {
             return;
         } else if connection.is_idle() {
+            claim.reservation.announce(held_bytes + connection.missing_bytes());
             if !claim.reservation.grow_to(bytes) {
                 self.waiting.insert(id);
                 self.next_poll.get_or_insert(now + POLL_INTERVAL);

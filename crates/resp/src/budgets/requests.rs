@@ -5,8 +5,9 @@
 //! requests could fill the budget and then wait for each other, so one at a time may *overdraw* it.
 //! That one is outside the budget, and never waits.
 //!
-//! A client that was seen to be slow goes last, and gets only half of the budget. If the queue
-//! stands still all the same, the slow clients with the most memory are *evicted*.
+//! A client that was seen to be slow goes last, and gets only half of the budget. That half is also
+//! for *huge* requests, which have announced more. If the queue stands still all the same, the slow
+//! clients with the most memory are *evicted*.
 //!
 //! Invariant: `granted_bytes` is the sum of all reservations except the overdrawn one.
 
@@ -74,11 +75,16 @@ struct Entry {
     /// Whether it has neither joined nor left the queue since the last sweep.
     is_settled: bool,
     is_slow: bool,
+    is_huge: bool,
     stalled_sweeps: u32,
     is_evicted: bool,
 }
 
 impl Entry {
+    fn gets_half(&self) -> bool {
+        self.is_slow || self.is_huge
+    }
+
     fn rank(&self) -> Rank {
         match self.granted_bytes {
             _ if self.is_slow => Rank::Slow,
@@ -94,7 +100,7 @@ impl Ledger {
     }
 
     fn fits(&self, entry: &Entry, bytes: usize) -> bool {
-        self.granted_bytes + bytes <= if entry.is_slow { self.limit_bytes / 2 } else { self.limit_bytes }
+        self.granted_bytes + bytes <= if entry.gets_half() { self.limit_bytes / 2 } else { self.limit_bytes }
     }
 
     /// Sets what a ticket outside the queue has.
@@ -109,9 +115,9 @@ impl Ledger {
     fn dequeue(&mut self, ticket: u64) -> usize {
         let entry = self.entry(ticket);
         let need_bytes = std::mem::take(&mut entry.need_bytes);
-        let (rank, is_slow) = (entry.rank(), entry.is_slow);
+        let (rank, gets_half) = (entry.rank(), entry.gets_half());
         self.queue.remove(&(rank, ticket));
-        self.by_need.remove(&(is_slow, need_bytes, ticket));
+        self.by_need.remove(&(gets_half, need_bytes, ticket));
         need_bytes
     }
 
@@ -159,7 +165,8 @@ impl Ledger {
                 entry.stalled_sweeps = if has_stalled { entry.stalled_sweeps + 1 } else { 0 };
             } else if !entry.is_slow {
                 needed_bytes += entry.need_bytes;
-                needs_overdraft |= entry.granted_bytes + entry.need_bytes > self.limit_bytes / 2;
+                needs_overdraft |=
+                    entry.is_huge || entry.granted_bytes + entry.need_bytes > self.limit_bytes / 2;
             }
         }
         if self.queue.is_empty() {
@@ -232,6 +239,12 @@ impl RequestBudget {
 }
 
 impl Reservation {
+    /// Records how many bytes its request will need in all. It must not be waiting.
+    pub fn announce(&mut self, bytes: usize) {
+        let mut ledger = locked(&self.budget.0);
+        ledger.entry(self.ticket).is_huge = bytes > ledger.limit_bytes / 2;
+    }
+
     /// Gets so many bytes in all, if that needs no wait and passes nobody. Returns whether it has.
     pub(super) fn try_grow_to(&mut self, bytes: usize) -> bool {
         let mut ledger = locked(&self.budget.0);
@@ -255,10 +268,10 @@ impl Reservation {
         }
         let entry = ledger.entry(ticket);
         entry.need_bytes = bytes - entry.granted_bytes;
-        let Entry { need_bytes, is_slow, is_settled, .. } = *entry;
-        let rank = entry.rank();
+        let Entry { need_bytes, is_settled, .. } = *entry;
+        let (rank, gets_half) = (entry.rank(), entry.gets_half());
         ledger.queue.insert((rank, ticket));
-        ledger.by_need.insert((is_slow, need_bytes, ticket));
+        ledger.by_need.insert((gets_half, need_bytes, ticket));
         ledger.grant();
         let entry = ledger.entry(ticket);
         entry.is_settled = is_settled && entry.need_bytes == 0;

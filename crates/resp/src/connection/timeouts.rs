@@ -4,7 +4,7 @@ use super::stream::{Inflow, Phase};
 use super::{Connection, Queue};
 use crate::budgets::Eviction;
 use crate::limits::MAX_UNREAD_MS;
-use proto::limits::MAX_SMALL_BYTES;
+use proto::limits::{MAX_SMALL_BYTES, MAX_SMALL_REPLY_BYTES};
 use proto::time::Mono;
 use proto::values::reply::Reply;
 use std::time::Duration;
@@ -63,7 +63,7 @@ impl Connection {
 
     /// Whether large replies wait for its client to read them.
     pub(crate) fn has_backlog(&self) -> bool {
-        self.out.len_bytes() > MAX_SMALL_BYTES && !self.is_exchange()
+        self.out.len_bytes() >= MAX_SMALL_REPLY_BYTES && !self.is_exchange()
     }
 
     /// Gives up the input that holds its memory, unless that is already on its way. Returns whether it

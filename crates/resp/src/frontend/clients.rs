@@ -19,7 +19,7 @@ use core::net::SocketAddr;
 use node::Core;
 use proto::commands::resolve;
 use proto::ids::ConnectionId;
-use proto::limits::MAX_SMALL_BYTES;
+use proto::limits::MAX_SMALL_REPLY_BYTES;
 use proto::request::error::{ErrorKind, Failure};
 use proto::time::{Mono, Now};
 use proto::values::reply::Reply;
@@ -257,7 +257,7 @@ impl RespFrontend {
         if buffers.free_reply_bytes() == 0 && !core.connections_without_room().iter().all(has_backlog) {
             buffers.budgets.replies.note_wanted();
             // Replies behind a deferred one can fill the budget, and no client can read those.
-            let is_held = |it: &Connection| it.reply_bytes() > MAX_SMALL_BYTES;
+            let is_held = |it: &Connection| it.reply_bytes() > MAX_SMALL_REPLY_BYTES;
             if self.connections.iter().any(is_held) && !self.connections.iter().any(Connection::has_backlog) {
                 buffers.ask_for_overdraft(self.layout.count());
             }

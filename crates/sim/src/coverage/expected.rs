@@ -55,6 +55,9 @@ const RARE: &[(Family, &str, &str)] = &[
     (Family::Branches, "a shard staged a chunk of a large value", "few worlds transfer values in chunks"),
     (Family::Messages, "chunk-wanted", "few worlds transfer values in chunks"),
     (Family::Messages, "chunk", "as chunk-wanted"),
+    (Family::Messages, "deferred", "few worlds have enough large replies to fill a budget"),
+    (Family::Branches, "a read waited for room for its reply", "as deferred"),
+    (Family::Branches, "a write was returned for lack of room for its reply", "as deferred"),
     (Family::Verdicts, "repeated", "a leader must drop a tentative write that waits for a silent sequencer"),
     (Family::Verdicts, "superseded for a reused ID", "two nodes must not know of each other's use of an ID"),
     (

@@ -101,6 +101,20 @@ fn a_stalled_upload_gets_an_error_only_when_another_request_waits() {
 }
 
 #[test]
+fn a_short_write_does_not_wait_behind_huge_ones_that_stall_before_their_end() {
+    let mut node = small_node();
+    for _ in 0..12 {
+        let huge = node.connect();
+        begin_set(&mut node, &huge, 20 * MIB, 20 * MIB - 100);
+    }
+    node.pass(300);
+    let short = node.connect();
+    set(&mut node, &short, 3 * MIB);
+    node.pass(300);
+    assert_eq!(short.replies(), "+OK");
+}
+
+#[test]
 fn an_evicted_transaction_applies_nothing() {
     let mut node = small_node();
     let [slow, fast] = [(); 2].map(|()| node.connect());
@@ -217,7 +231,10 @@ fn a_read_of_several_shards_and_a_pipeline_of_weak_writes_wait_for_room() {
         let mut node = small_cluster(3);
         let client = node.connect();
         let value = "v".repeat(BYTES);
-        assert_eq!(node.call(&client, &format!("SET a {value}; SET b {value}; SET c {value}")), "+OK +OK +OK");
+        assert_eq!(
+            node.call(&client, &format!("SET a {value}; SET b {value}; SET c {value}")),
+            "+OK +OK +OK"
+        );
         let _readers = fill_replies(&mut node);
         assert!(node.call(&client, commands).is_empty(), "{commands}");
         node.pass(4_000);

@@ -9,7 +9,7 @@
 //! Invariant: `promised_here` and `promised_elsewhere` are the sums of the promises.
 
 use proto::ids::{CoordinatorId, GroupId};
-use proto::limits::{MAX_SMALL_BYTES, TRAFFIC_BUDGET_DIVISOR};
+use proto::limits::{MAX_SMALL_REPLY_BYTES, TRAFFIC_BUDGET_DIVISOR};
 use proto::log::upload::Chunking;
 use proto::time::Mono;
 use std::collections::BTreeMap;
@@ -60,7 +60,7 @@ impl ReplyRoom {
     pub(crate) fn new(Chunking { whole_bytes, .. }: Chunking) -> ReplyRoom {
         ReplyRoom {
             whole_bytes,
-            small_bytes: MAX_SMALL_BYTES.min(whole_bytes / 4),
+            small_bytes: MAX_SMALL_REPLY_BYTES.min(whole_bytes / 4),
             free_bytes: usize::MAX,
             peer_budget_bytes: MIN_WHOLE_REPLIES * whole_bytes,
             promises: BTreeMap::new(),

@@ -109,6 +109,8 @@ struct AppState {
     watchdog: Arc<Watchdog>,
     allowed_hosts: AllowedHosts,
     budgets: Budgets,
+    /// One long reply at a time is translated to JSON, because that copies it.
+    translators: Arc<Semaphore>,
     streams: Arc<EventStreams>,
     conflicts: Arc<ConflictQueue>,
     /// One request at a time reads the conflict file, which bounds their memory and threads.
@@ -126,6 +128,7 @@ fn router(handoff: Handoff, settings: Settings, streams: Arc<EventStreams>) -> R
         watchdog,
         allowed_hosts: settings.allowed_hosts,
         budgets,
+        translators: Arc::new(Semaphore::new(1)),
         streams,
         conflicts,
         conflict_readers,

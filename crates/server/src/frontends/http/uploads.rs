@@ -67,6 +67,7 @@ pub(super) async fn read(
             allowed_bytes = bytes + next_step_bytes(bytes, missing_bytes);
             let reservation = reservation.get_or_insert_with(|| budget.open());
             let since = Instant::now();
+            reservation.announce(announced.unwrap_or(bytes) * limit.copies);
             reservation.grow_to(allowed_bytes * limit.copies);
             poll_fn(|context| reservation.poll(context.waker())).await;
             progressed += since.elapsed();

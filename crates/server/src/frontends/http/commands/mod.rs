@@ -25,10 +25,12 @@ use proto::limits::MAX_LARGE_COMMAND_BYTES;
 use proto::request::command::InSession;
 use proto::request::session::BadToken;
 use proto::values::database::Database;
-use resp::{Counted, ExchangeRequest};
+use resp::{Counted, ExchangeRequest, ReplyBudget};
 use results::Encoding;
 
 const PREFIX: &str = "/redis";
+/// Longer replies are translated on another thread, so that they hold up no other HTTP request.
+const MAX_INLINE_REPLY_BYTES: usize = 1024 * 1024;
 /// The session token under the name that Upstash's clients return by themselves.
 const SYNC_TOKEN: &str = "upstash-sync-token";
 
@@ -112,7 +114,8 @@ async fn respond(
     let (body, _held) = uploads::read(&caller.app.budgets.requests, headers, body, limit).await?;
     let commands = Commands::parse(&body, shape)?;
     if shape == Shape::DryRun {
-        let body = hold(caller, dry_run::body(&caller.account.user, &commands, database));
+        let body =
+            hold(&caller.app.budgets.replies, dry_run::body(&caller.account.user, &commands, database));
         return Ok(([(header::CONTENT_TYPE, encoding.media_type())], body).into_response());
     }
     if options.client.is_some() && !commands.take_request_id(shape, database) {
@@ -148,10 +151,22 @@ async fn respond(
         (session, _) => send(session.clone()).await,
     };
     let mut replies = result.map_err(|failure| Problem::from_failure(&failure))?;
-    let body = results::body(&mut replies, shape, commands.errors(), &commands.writes(shape), encoding)
-        .map(|body| hold(caller, body));
+    let served = replies.served.take();
+    let is_long = replies.encoded.len() > MAX_INLINE_REPLY_BYTES;
+    let budget = caller.app.budgets.replies.clone();
+    let mut translate = move || {
+        let json = results::body(&mut replies, shape, commands.errors(), &commands.writes(shape), encoding)?;
+        Ok::<_, Problem>(hold(&budget, json))
+    };
+    let body = if is_long {
+        let turn = caller.app.translators.clone().acquire_owned().await;
+        let translated = tokio::task::spawn_blocking(move || (translate(), turn)).await;
+        translated.expect("a translation does not panic").0
+    } else {
+        translate()
+    };
     let response = body.map(|body| ([(header::CONTENT_TYPE, encoding.media_type())], body)).into_response();
-    Ok(match replies.served {
+    Ok(match served {
         Some((certificate, achieved)) => ResponseMeta { certificate, achieved }.add_to(response, false),
         None => response,
     })
@@ -178,7 +193,7 @@ fn encoding(headers: &HeaderMap) -> Result<Encoding, Problem> {
 }
 
 /// Counts a response in the node's budget for replies until it is written.
-fn hold(caller: &Caller, json: Vec<u8>) -> Bytes {
+fn hold(budget: &ReplyBudget, json: Vec<u8>) -> Bytes {
     struct Held {
         json: Vec<u8>,
         _counted: Counted,
@@ -190,7 +205,7 @@ fn hold(caller: &Caller, json: Vec<u8>) -> Bytes {
         }
     }
 
-    Bytes::from_owner(Held { _counted: caller.app.budgets.replies.count(json.len()), json })
+    Bytes::from_owner(Held { _counted: budget.count(json.len()), json })
 }
 
 /// Parses a request as the handler does; for the fuzz targets.
