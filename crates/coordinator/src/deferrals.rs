@@ -2,7 +2,7 @@
 //!
 //! A node without room *defers* a request: it drops the reply to a read, or returns a write, and
 //! names the size. This table *releases* such requests, so that they are sent again, while this
-//! worker's clients have room. The oldest goes first, but a small one that fits may pass it.
+//! worker's clients have room. The oldest goes first, but small ones that fit may pass it.
 //!
 //! The room of another node is unknown. So each node has a window for the released bytes, which
 //! grows with each reply, and halves when a released request is deferred again.
@@ -47,8 +47,8 @@ struct Queue {
     window_bytes: usize,
     pause: Duration,
     paused_until: Mono,
-    /// Whether the last released request has passed the oldest, which therefore comes next.
-    has_passed: bool,
+    /// The bytes that have passed the oldest request. It comes next when they reach its own size.
+    passed_bytes: usize,
 }
 
 impl Queue {
@@ -71,7 +71,7 @@ impl Queue {
         }
         let (oldest, oldest_bytes) = self.waiting.first_key_value()?;
         let (bytes, smallest) = self.by_size.first()?;
-        let passes = !self.has_passed && *bytes <= room_bytes.min(*oldest_bytes) / 2;
+        let passes = self.passed_bytes < *oldest_bytes && *bytes <= room_bytes.min(*oldest_bytes) / 2;
         Some((passes, if passes { *smallest } else { *oldest }))
     }
 }
@@ -190,8 +190,9 @@ impl Deferrals {
     pub(crate) fn release(&mut self, free_bytes: usize, now: Mono) -> Option<Deferred> {
         let (node, request) = self.next(free_bytes, now)?;
         let queue = self.queues.get_mut(&node)?;
-        queue.has_passed = queue.waiting.keys().next() != Some(&request);
+        let passes = queue.waiting.keys().next() != Some(&request);
         let bytes = queue.remove_waiting(request)?;
+        queue.passed_bytes = if passes { queue.passed_bytes + bytes } else { 0 };
         queue.released.insert(request, (bytes, now));
         queue.released_bytes += bytes;
         Some(request)
@@ -242,14 +243,14 @@ mod tests {
 
     #[test]
     fn small_requests_pass_the_oldest_without_starving_it() {
-        let mut deferrals = with_sizes(&[8 * MIB, 8 * MIB, MIB, MIB]);
+        let mut deferrals = with_sizes(&[2 * MIB, 2 * MIB, MIB, MIB, MIB]);
         assert_eq!(deferrals.release(0, Mono(0)), None);
         let mut order = Vec::new();
         while let Some(request) = deferrals.release(4 * MIB, Mono(0)) {
             order.push(request.record.0);
             deferrals.remove(request);
         }
-        assert_eq!(order, [3, 1, 4, 2]);
+        assert_eq!(order, [3, 4, 1, 5, 2]);
         assert!(deferrals.is_empty());
     }
 

@@ -227,14 +227,14 @@ fn fill_replies(node: &mut Node) -> Vec<Client> {
 #[test]
 fn a_read_of_several_shards_and_a_pipeline_of_weak_writes_wait_for_room() {
     const BYTES: usize = 40_000;
-    for commands in ["MGET a b", "MGET b c", "GETEX@eventual a PERSIST; GETEX@eventual a PERSIST"] {
+    // The node leads the shards of the first two keys, and not those of the others.
+    for commands in ["MGET a b", "MGET c d", "GETEX@eventual a PERSIST; GETEX@eventual a PERSIST"] {
         let mut node = small_cluster(3);
         let client = node.connect();
         let value = "v".repeat(BYTES);
-        assert_eq!(
-            node.call(&client, &format!("SET a {value}; SET b {value}; SET c {value}")),
-            "+OK +OK +OK"
-        );
+        for key in ["a", "b", "c", "d"] {
+            assert_eq!(node.call(&client, &format!("SET {key} {value}")), "+OK");
+        }
         let _readers = fill_replies(&mut node);
         assert!(node.call(&client, commands).is_empty(), "{commands}");
         node.pass(4_000);
