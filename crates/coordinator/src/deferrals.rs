@@ -7,8 +7,8 @@
 //! The room of another node is unknown. So each node has a window for the released bytes, which
 //! grows with each reply, and halves when a released request is deferred again.
 //!
-//! A read of several shards *holds* the replies of its finished legs, which take room too. The oldest
-//! request goes on regardless of them, so that such reads cannot wait for each other.
+//! A read of several shards *holds* the replies of its finished legs, which take room too. The
+//! oldest request goes on regardless of them, so that such reads cannot wait for each other.
 //!
 //! Invariant: a request is either waiting or released, and in the queue of one node.
 

@@ -44,7 +44,8 @@ pub const MAX_NESTING: usize = 256;
 /// Elements of one reply, all levels together.
 pub const MAX_REPLY_ELEMENTS: usize = 16 * 1024 * 1024;
 
-/// A request up to this size never waits for memory. A value of this size is shared between replies.
+/// A request up to this size never waits for memory. A value of this size is shared between
+/// replies.
 pub const MAX_SMALL_BYTES: usize = 16 * 1024;
 /// A reply up to this size never waits for memory. A worker may have thousands of them in flight.
 pub const MAX_SMALL_REPLY_BYTES: usize = 5 * 1024;

@@ -43,7 +43,7 @@ impl LargeReplies {
             && !outbox.has_room_for_reply(position.coordinator.node())
         {
             let request = Awaited::Write(SEQUENCER_CHANNEL, position.number);
-            outbox.defer_write(position.coordinator, position.incarnation, request, self.bytes);
+            outbox.defer(position.coordinator, position.incarnation, request, self.bytes);
             queued.give_back(ReturnReason::Busy);
         }
     }

@@ -1,4 +1,5 @@
-//! Encodes the elements of a collection straight into the client's protocol (`proto::ops::Listing`).
+//! Encodes the elements of a collection straight into the client's protocol
+//! (`proto::ops::Listing`).
 //!
 //! Only the common case is encoded. An absent key, a wrong type and a collection with large
 //! elements get the usual reply, which shares those elements instead of copying them.

@@ -173,7 +173,7 @@ impl Admitter<'_> {
         reached(Mark::WriteDeferred);
         self.deferred_script = source_of(&forward.action).map(|source| (source.clone(), reply_bytes));
         let ChannelPosition { coordinator, incarnation, number, .. } = forward.position;
-        self.outbox.defer_write(coordinator, incarnation, Awaited::Write(self.group, number), reply_bytes);
+        self.outbox.defer(coordinator, incarnation, Awaited::Write(self.group, number), reply_bytes);
         self.give_back(forward, ReturnReason::Busy)
     }
 

@@ -12,13 +12,14 @@ use crate::reads::leader_reads::{LeaseTerms, PendingRead, Reads};
 use crate::{Group, GroupContext};
 use consensus::View;
 use datatypes::effort::effort;
+use datatypes::reply_estimate;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, LogIndex};
 use proto::log::entry::{ChannelPosition, EntryAction};
 use proto::ops::Read;
-use proto::peer::{Message, RejectReason, RejectedRequest};
+use proto::peer::{Awaited, Message, RejectReason, RejectedRequest};
 use proto::request::outcome::{Certificate, Outcome, State};
 use proto::time::{Mono, Now};
 use shard::query::{ReadResult, needs_empty_entry, serve_within_limit};
@@ -48,6 +49,22 @@ fn serve(
     ctx.events.extend(slow_command(group, coordinator, execution, None));
     let certificate = Certificate { version: answered.version, as_of, served_by: ctx.outbox.me(), execution };
     (answered, certificate)
+}
+
+/// Defers a read of many elements without executing it, if its reply would find no room. Returns
+/// whether it has.
+#[inline]
+fn defer_unread(shard: &ShardMachine, pending: &PendingRead, outbox: &mut Outbox) -> bool {
+    let PendingRead { coordinator, incarnation, id, read, .. } = pending;
+    if outbox.has_room_for_reply(coordinator.node()) || effort(shard.state(), read) <= SMALL_EFFORT {
+        return false;
+    }
+    let bytes = reply_estimate::of_read(shard.state(), read);
+    let is_large = outbox.room().is_large(bytes);
+    if is_large {
+        outbox.defer(*coordinator, *incarnation, Awaited::Read(*id), bytes);
+    }
+    is_large
 }
 
 /// Serves a read that was sent on a coordinator's write channel, from the state at its entry.
@@ -169,6 +186,9 @@ impl Group {
                 ctx.outbox.answer(coordinator, Message::NotTaken { group: self.id, incarnation, what, why });
                 continue;
             }
+            if defer_unread(shard, &proven.read, ctx.outbox) {
+                continue;
+            }
             if !ctx.reads.may_answer(shard, &proven.read.read) {
                 self.postponed = true;
                 self.leader_state.reads.put_back(proven);
@@ -233,6 +253,9 @@ impl Group {
             {
                 waiting.await_expiry(Timestamp::from_wall_ms(wall_ms));
                 self.replica_reads.safe.put_back(waiting);
+                continue;
+            }
+            if defer_unread(shard, &waiting.read, ctx.outbox) {
                 continue;
             }
             if !ctx.reads.may_answer(shard, &waiting.read.read) {

@@ -165,9 +165,13 @@ impl Core {
 
     /// Takes room for another node's reply to a bundle. Returns false if it has deferred the legs.
     pub(super) fn admit_bundle(&mut self, from: NodeId, reply: &BundleReply) -> bool {
-        let (room, bytes) = (self.env.outputs.outbox.room_mut(), reply.weight_bytes());
-        let Some(first) = reply.legs.first().filter(|_| room.is_large(bytes)) else { return true };
-        if self.coordinator.has_room_for_read(first.id, room.free_bytes()) {
+        let room = self.env.outputs.outbox.room_mut();
+        let bytes = reply.weight_bytes();
+        if !room.is_large(bytes) {
+            return true;
+        }
+        if reply.legs.first().is_none_or(|leg| self.coordinator.has_room_for_read(leg.id, room.free_bytes()))
+        {
             room.take(bytes);
             return true;
         }

@@ -67,10 +67,10 @@ pub(crate) fn common_version(facts: &Facts) -> Option<u8> {
 }
 
 /// The version that a node proposes ahead of a change, if the cluster seems to have none. It may
-/// not lead, and so may not know all members. Only a founder of the cluster can be sure of them.
+/// not lead, and only an initial member can then be sure that it knows all members.
 pub(crate) fn first_version(facts: &Facts) -> u8 {
-    let is_founder = !facts.config.initial_versions.is_empty();
-    common_version(facts).filter(|_| is_founder).unwrap_or_default().max(Versions::OURS.oldest)
+    let common = if facts.config.initial_versions.is_empty() { None } else { common_version(facts) };
+    common.unwrap_or_default().max(Versions::OURS.oldest)
 }
 
 /// The newest version that each member offers, if this node knows it. A silent member does

@@ -115,13 +115,15 @@ impl Account {
 mod tests {
     use super::*;
     use crate::limits::MIN_REPLY_BUDGET_BYTES;
+    use proto::values::reply::Reply;
 
     #[test]
     fn an_overdraft_is_open_to_every_worker_until_a_reply_has_used_it() {
         let budgets = Budgets::new(Arc::default());
         let accounts: [Account; 2] = Default::default();
         let [stuck, other] = [(); 2].map(|()| Buffers::new(accounts.clone(), budgets.clone()));
-        let _held = budgets.replies.count(MIN_REPLY_BUDGET_BYTES);
+        let mut held = Reply::bulk(vec![0; MIN_REPLY_BUDGET_BYTES]);
+        budgets.replies.share_in(&mut held);
         assert_eq!(other.reply_room(2), 0);
         stuck.ask_for_overdraft(2);
         budgets.replies.sweep();
@@ -129,6 +131,16 @@ mod tests {
         let reply = budgets.replies.count(2 * STEP_BYTES);
         assert_eq!(other.reply_room(2), 0);
         drop(reply);
+        budgets.replies.sweep();
+        assert_eq!(other.reply_room(2), 0);
+
+        // It is not needed while a client can make room.
+        stuck.ask_for_overdraft(2);
+        budgets.replies.note_backlog();
+        budgets.replies.sweep();
+        assert_eq!(other.reply_room(2), 0);
+        let _response = budgets.replies.count(8 * STEP_BYTES);
+        stuck.ask_for_overdraft(2);
         budgets.replies.sweep();
         assert_eq!(other.reply_room(2), 0);
     }

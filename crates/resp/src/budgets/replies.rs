@@ -7,7 +7,8 @@
 
 use super::shared_values::SharedValues;
 use crate::limits::{
-    MAX_REPLY_BUDGET_BYTES, MAX_STALLED_SWEEPS, MIN_CLIENT_RATE_BYTES, MIN_REPLY_BUDGET_BYTES,
+    MAX_REPLY_BUDGET_BYTES, MAX_STALLED_SWEEPS, MIN_CLIENT_RATE_BYTES, MIN_EXCHANGE_REPLY_BYTES,
+    MIN_REPLY_BUDGET_BYTES,
 };
 use proto::values::reply::Reply;
 use std::sync::Arc;
@@ -26,6 +27,7 @@ struct Budget {
     /// The reports since the last sweep.
     is_wanted: AtomicBool,
     drained_bytes: AtomicUsize,
+    has_backlog: AtomicBool,
     stuck_at_bytes: AtomicUsize,
     /// What the last sweep has found.
     was_wanted: AtomicBool,
@@ -37,7 +39,7 @@ struct Budget {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Eviction {
     /// None, because no request waits for room.
-    Nobody,
+    Unneeded,
     /// Those that have stopped reading.
     Stalled,
     /// All slow ones, because together they read too little.
@@ -45,11 +47,11 @@ pub enum Eviction {
 }
 
 impl Eviction {
-    /// Whether it applies to a client that has had a backlog for a whole second, has read so much in
-    /// that second, and has read nothing for so many.
+    /// Whether it applies to a client that has had a backlog for a whole second, has read so much
+    /// in that second, and has read nothing for so many.
     pub fn applies(self, drained_bytes: usize, silent_sweeps: u32) -> bool {
         match self {
-            Eviction::Nobody => false,
+            Eviction::Unneeded => false,
             Eviction::Stalled => silent_sweeps >= MAX_STALLED_SWEEPS,
             Eviction::Slow => drained_bytes < MIN_CLIENT_RATE_BYTES / 2,
         }
@@ -103,7 +105,12 @@ impl ReplyBudget {
         self.0.is_wanted.store(true, Relaxed);
     }
 
-    /// Reports that no client can read what fills the budget, and asks for room up to these bytes.
+    /// Reports that large replies wait for a client to read them.
+    pub fn note_backlog(&self) {
+        self.0.has_backlog.store(true, Relaxed);
+    }
+
+    /// Reports replies that no client can read yet, and asks for room up to these bytes.
     pub(super) fn note_stuck(&self, bytes: usize) {
         self.0.stuck_at_bytes.fetch_max(bytes, Relaxed);
     }
@@ -122,7 +129,11 @@ impl ReplyBudget {
     /// Evaluates the reports. One thread calls it once a second.
     pub(crate) fn sweep(&self) {
         let budget = &self.0;
-        budget.overdraft_bytes.store(budget.stuck_at_bytes.swap(0, Relaxed), Relaxed);
+        // These bytes will be read, or their clients evicted.
+        let will_shrink = budget.has_backlog.swap(false, Relaxed)
+            || budget.counted_bytes.load(Relaxed) > MIN_EXCHANGE_REPLY_BYTES;
+        let stuck_at_bytes = budget.stuck_at_bytes.swap(0, Relaxed);
+        budget.overdraft_bytes.store(if will_shrink { 0 } else { stuck_at_bytes }, Relaxed);
         budget.was_wanted.store(budget.is_wanted.swap(false, Relaxed), Relaxed);
         budget.was_flowing.store(budget.drained_bytes.swap(0, Relaxed) >= MIN_CLIENT_RATE_BYTES, Relaxed);
     }
@@ -130,7 +141,7 @@ impl ReplyBudget {
     /// The result of the last sweep.
     pub fn eviction(&self) -> Eviction {
         if !self.0.was_wanted.load(Relaxed) {
-            Eviction::Nobody
+            Eviction::Unneeded
         } else if self.0.was_flowing.load(Relaxed) {
             Eviction::Stalled
         } else {

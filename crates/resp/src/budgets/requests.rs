@@ -115,7 +115,8 @@ impl Ledger {
     fn dequeue(&mut self, ticket: u64) -> usize {
         let entry = self.entry(ticket);
         let need_bytes = std::mem::take(&mut entry.need_bytes);
-        let (rank, gets_half) = (entry.rank(), entry.gets_half());
+        let rank = entry.rank();
+        let gets_half = entry.gets_half();
         self.queue.remove(&(rank, ticket));
         self.by_need.remove(&(gets_half, need_bytes, ticket));
         need_bytes
@@ -245,7 +246,8 @@ impl Reservation {
         ledger.entry(self.ticket).is_huge = bytes > ledger.limit_bytes / 2;
     }
 
-    /// Gets so many bytes in all, if that needs no wait and passes nobody. Returns whether it has.
+    /// Gets so many bytes in all, if that needs no wait and passes no other. Returns whether it
+    /// has.
     pub(super) fn try_grow_to(&mut self, bytes: usize) -> bool {
         let mut ledger = locked(&self.budget.0);
         let entry = &ledger.entries[&self.ticket];
@@ -269,7 +271,8 @@ impl Reservation {
         let entry = ledger.entry(ticket);
         entry.need_bytes = bytes - entry.granted_bytes;
         let Entry { need_bytes, is_settled, .. } = *entry;
-        let (rank, gets_half) = (entry.rank(), entry.gets_half());
+        let rank = entry.rank();
+        let gets_half = entry.gets_half();
         ledger.queue.insert((rank, ticket));
         ledger.by_need.insert((gets_half, need_bytes, ticket));
         ledger.grant();
@@ -290,7 +293,8 @@ impl Reservation {
         locked(&self.budget.0).entry(self.ticket).need_bytes == 0
     }
 
-    /// Ready if it has all the bytes that it wants, or is evicted. Otherwise the task is woken then.
+    /// Ready if it has all the bytes that it wants, or is evicted. Otherwise the task is woken
+    /// then.
     pub fn poll(&self, waker: &Waker) -> Poll<()> {
         let mut ledger = locked(&self.budget.0);
         let entry = ledger.entry(self.ticket);

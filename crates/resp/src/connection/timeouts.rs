@@ -46,19 +46,17 @@ impl Connection {
         }
         self.unread_sweeps += u32::from(!self.out.is_empty() && !self.is_exchange());
         let unread_for = SWEEP_INTERVAL * self.unread_sweeps;
+        let is_slow = self.out.sweep().is_some_and(|bytes| eviction.applies(bytes, self.unread_sweeps));
         // A connection that waits for a flush has just been reported as writable.
-        let drained_bytes = self.out.sweep().filter(|_| self.has_backlog() && !self.is_in(Queue::Flush));
-        Some(Timeout::Slow(
-            if drained_bytes.is_some_and(|bytes| eviction.applies(bytes, self.unread_sweeps)) {
-                "it reads its replies too slowly, and other clients wait for memory".to_owned()
-            } else if unread_for >= UNREAD_TIMEOUT {
-                "it does not read its replies".to_owned()
-            } else if self.is_stuck() && unread_for >= STUCK_TIMEOUT {
-                format!("it keeps sending without reading replies ({} bytes unread)", self.out.len_bytes())
-            } else {
-                return None;
-            },
-        ))
+        Some(Timeout::Slow(if is_slow && self.has_backlog() && !self.is_in(Queue::Flush) {
+            "it reads its replies too slowly, and other clients wait for memory".to_owned()
+        } else if unread_for >= UNREAD_TIMEOUT {
+            "it does not read its replies".to_owned()
+        } else if self.is_stuck() && unread_for >= STUCK_TIMEOUT {
+            format!("it keeps sending without reading replies ({} bytes unread)", self.out.len_bytes())
+        } else {
+            return None;
+        }))
     }
 
     /// Whether large replies wait for its client to read them.
@@ -66,8 +64,8 @@ impl Connection {
         self.out.len_bytes() >= MAX_SMALL_REPLY_BYTES && !self.is_exchange()
     }
 
-    /// Gives up the input that holds its memory, unless that is already on its way. Returns whether it
-    /// has. A blocking command ends, so that the rest runs. Otherwise it drops the commands that
+    /// Gives up the input that holds its memory, unless that is already on its way. Returns whether
+    /// it has. A blocking command ends, so that the rest runs. Otherwise it drops the commands that
     /// have not started, and closes with an error.
     pub(crate) fn evict_input(&mut self, now: Mono) -> bool {
         if self.is_blocked() {

@@ -234,7 +234,7 @@ impl RespFrontend {
                 self.queues.flush_later(&mut connection);
             }
             let is_crowded = buffers.are_replies_crowded();
-            let eviction = if is_crowded { buffers.budgets.replies.eviction() } else { Eviction::Nobody };
+            let eviction = if is_crowded { buffers.budgets.replies.eviction() } else { Eviction::Unneeded };
             let timeout = connection.sweep(idle_timeout, eviction, now.mono);
             if let Some(Timeout::Slow(why)) = &timeout {
                 tracing::warn!("closed the connection of client {}: {why}", connection.label());
@@ -249,8 +249,8 @@ impl RespFrontend {
         }
     }
 
-    /// Reports whether requests wait for the replies of other clients. The first worker then decides
-    /// for the whole node whom the budgets evict.
+    /// Reports whether requests wait for the replies of other clients. The first worker then
+    /// decides for the whole node whom the budgets evict.
     fn sweep_budgets(&mut self, core: &Core) {
         let buffers = &self.shared.buffers;
         let has_backlog = |id: &ConnectionId| self.connections.get(*id).is_some_and(Connection::has_backlog);
@@ -258,9 +258,12 @@ impl RespFrontend {
             buffers.budgets.replies.note_wanted();
             // Replies behind a deferred one can fill the budget, and no client can read those.
             let is_held = |it: &Connection| it.reply_bytes() > MAX_SMALL_REPLY_BYTES;
-            if self.connections.iter().any(is_held) && !self.connections.iter().any(Connection::has_backlog) {
+            if self.connections.iter().any(is_held) {
                 buffers.ask_for_overdraft(self.layout.count());
             }
+        }
+        if buffers.are_replies_crowded() && self.connections.iter().any(Connection::has_backlog) {
+            buffers.budgets.replies.note_backlog();
         }
         if self.layout.is_first() {
             buffers.budgets.follow_limit(core.memory_limit_bytes());

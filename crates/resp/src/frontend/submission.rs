@@ -353,7 +353,8 @@ impl RespFrontend {
     }
 }
 
-/// Lets the replica encode the reply, if the frontend would only pass it on. Returns whether it may.
+/// Lets the replica encode the reply, if the frontend would only pass it on. Returns whether it
+/// may.
 #[inline]
 fn encode_listing(parsed: &mut ParsedRequest, connection: &Connection, core: &Core) -> bool {
     matches!(parsed.meta, Meta::Off)

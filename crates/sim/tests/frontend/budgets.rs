@@ -236,6 +236,8 @@ fn a_read_of_several_shards_and_a_pipeline_of_weak_writes_wait_for_room() {
             assert_eq!(node.call(&client, &format!("SET {key} {value}")), "+OK");
         }
         let _readers = fill_replies(&mut node);
+        // Leaders serve bundles under their leases, which an earlier read renews.
+        assert_eq!(node.call(&client, "EXISTS a b c d"), ":4");
         assert!(node.call(&client, commands).is_empty(), "{commands}");
         node.pass(4_000);
         assert_eq!(client.replies().matches(&value).count(), 2, "{commands}");

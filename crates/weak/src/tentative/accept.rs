@@ -390,7 +390,7 @@ fn find_room(
     let WeakRequest { coordinator, incarnation, id, .. } = *request;
     let bytes = accepted.reply.weight_bytes();
     if ctx.outbox.must_defer_write(coordinator, bytes) {
-        ctx.outbox.defer_write(coordinator, incarnation, Awaited::Tentative(id), bytes);
+        ctx.outbox.defer(coordinator, incarnation, Awaited::Tentative(id), bytes);
         return Err(NotAccepted::Over);
     }
     ctx.outbox.promise_reply(coordinator, None, id, bytes);

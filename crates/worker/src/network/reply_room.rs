@@ -3,8 +3,8 @@
 //! There are two budgets. The frontend reports the room for replies to this node's clients. That
 //! for other nodes follows from the memory limit, and the outbox knows how much of it is in use.
 //!
-//! A write gets its reply only when it is durable. So the worker *promises* room when it accepts the
-//! write, and the promise counts until the reply is sent.
+//! A write gets its reply only when it is durable. So the worker *promises* room when it accepts
+//! the write, and the promise counts until the reply is sent.
 //!
 //! Invariant: `promised_here` and `promised_elsewhere` are the sums of the promises.
 

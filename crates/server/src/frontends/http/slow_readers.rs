@@ -31,6 +31,7 @@ impl Watched {
 
     /// Waits for the client, unless its time is over.
     fn wait<T>(&mut self, context: &mut Context<'_>) -> Poll<io::Result<T>> {
+        self.budget.note_backlog();
         let sweep = self.sweep.get_or_insert_with(|| Box::pin(sleep(SWEEP_INTERVAL)));
         while sweep.as_mut().poll(context).is_ready() {
             self.silent_sweeps += 1;

@@ -62,7 +62,7 @@ impl Outbox {
     /// The size with which a write that has waited long is deferred instead of returned, if large
     /// replies have made it wait.
     pub fn deferral_of_late_write(&self, to: CoordinatorId) -> Option<usize> {
-        self.room.recent_bytes().filter(|_| self.can_defer(to.node()))
+        if self.can_defer(to.node()) { self.room.recent_bytes() } else { None }
     }
 
     fn can_defer(&self, node: NodeId) -> bool {
@@ -77,14 +77,8 @@ impl Outbox {
         }
     }
 
-    /// Tells a coordinator that a write has had no effect, because such a reply has no room.
-    pub fn defer_write(
-        &mut self,
-        to: CoordinatorId,
-        incarnation: Incarnation,
-        request: Awaited,
-        bytes: usize,
-    ) {
+    /// Tells a coordinator that a request has had no effect, because such a reply has no room.
+    pub fn defer(&mut self, to: CoordinatorId, incarnation: Incarnation, request: Awaited, bytes: usize) {
         self.answer(to, Message::Deferred { incarnation, request, bytes: bytes as u64 });
     }
 
