@@ -236,9 +236,11 @@ fn a_read_of_several_shards_and_a_pipeline_of_weak_writes_wait_for_room() {
             assert_eq!(node.call(&client, &format!("SET {key} {value}")), "+OK");
         }
         let _readers = fill_replies(&mut node);
+        // The commands arrive well before the next sweep, which evicts a reader.
+        node.pass(300);
         // Leaders serve bundles under their leases, which an earlier read renews.
         assert_eq!(node.call(&client, "EXISTS a b c d"), ":4");
-        assert!(node.call(&client, commands).is_empty(), "{commands}");
+        assert_eq!(node.call(&client, commands).len(), 0, "{commands}");
         node.pass(4_000);
         assert_eq!(client.replies().matches(&value).count(), 2, "{commands}");
     }

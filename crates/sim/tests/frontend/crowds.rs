@@ -17,6 +17,8 @@ const SLOW_STEP_BYTES: usize = MIB / 8;
 /// What a socket holds.
 const SOCKET_BYTES: usize = 64 * 1024;
 const ELEMENT_BYTES: usize = 8 * 1024;
+/// A script cannot build a longer list within its memory.
+const MAX_SCRIPT_REPLY_BYTES: usize = 31 * MIB;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Kind {
@@ -246,18 +248,61 @@ fn transactions_with_large_replies_take_turns() {
     });
 }
 
-#[test]
-#[ignore = "soak: every kind of crowd"]
-fn every_crowd_stays_within_the_budgets() {
-    for (bytes, crowd) in [(1024, 1_000), (256 * 1024, 1_000), (6 * MIB, 1), (6 * MIB, 50), (30 * MIB, 10)] {
-        for kind in
-            [Kind::Read, Kind::Range, Kind::Write, Kind::Transaction, Kind::Script, Kind::Weak, Kind::Across]
-        {
-            for pace in [Pace::Fast, Pace::Slow, Pace::Stalled] {
-                for place in [Place::Leader, Place::Follower, Place::WithoutReplica] {
-                    check(Case { kind, bytes, crowd, pace, place });
-                }
+fn check_every_crowd(kind: Kind) {
+    let loads =
+        [(1024, 1_000), (256 * 1024, 1_000), (6 * MIB, 1), (6 * MIB, 50), (30 * MIB, 10), (62 * MIB, 3)];
+    for (bytes, crowd) in loads {
+        if kind == Kind::Script && bytes > MAX_SCRIPT_REPLY_BYTES {
+            continue;
+        }
+        for pace in [Pace::Fast, Pace::Slow, Pace::Stalled] {
+            for place in [Place::Leader, Place::Follower, Place::WithoutReplica] {
+                let case = Case { kind, bytes, crowd, pace, place };
+                eprintln!("{case:?}");
+                check(case);
             }
         }
     }
+}
+
+#[test]
+#[ignore = "soak: every crowd"]
+fn every_crowd_of_reads_stays_within_the_budgets() {
+    check_every_crowd(Kind::Read);
+}
+
+#[test]
+#[ignore = "soak: every crowd"]
+fn every_crowd_of_ranges_stays_within_the_budgets() {
+    check_every_crowd(Kind::Range);
+}
+
+#[test]
+#[ignore = "soak: every crowd"]
+fn every_crowd_of_writes_stays_within_the_budgets() {
+    check_every_crowd(Kind::Write);
+}
+
+#[test]
+#[ignore = "soak: every crowd"]
+fn every_crowd_of_transactions_stays_within_the_budgets() {
+    check_every_crowd(Kind::Transaction);
+}
+
+#[test]
+#[ignore = "soak: every crowd"]
+fn every_crowd_of_scripts_stays_within_the_budgets() {
+    check_every_crowd(Kind::Script);
+}
+
+#[test]
+#[ignore = "soak: every crowd"]
+fn every_crowd_of_weak_transactions_stays_within_the_budgets() {
+    check_every_crowd(Kind::Weak);
+}
+
+#[test]
+#[ignore = "soak: every crowd"]
+fn every_crowd_of_cross_shard_transactions_stays_within_the_budgets() {
+    check_every_crowd(Kind::Across);
 }
