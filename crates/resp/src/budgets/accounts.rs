@@ -63,6 +63,12 @@ impl Buffers {
         self.budgets.replies.limit_bytes() + MAX_REPLY_BYTES
     }
 
+    /// Whether all unread replies together exceed that limit.
+    #[inline]
+    pub(crate) fn is_beyond_hard_limit(&self) -> bool {
+        self.reply_bytes() > self.hard_limit_bytes()
+    }
+
     /// Asks that any of so many workers may make one more reply, although the budget is full. They
     /// count differently by what they have not published.
     pub(crate) fn ask_for_overdraft(&self, workers: usize) {

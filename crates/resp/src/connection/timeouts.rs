@@ -18,6 +18,8 @@ const UNREAD_TIMEOUT: Duration = Duration::from_millis(MAX_UNREAD_MS);
 /// A client that keeps sending while it is at its limit of unread replies is closed if it reads no
 /// reply bytes for this long.
 const STUCK_TIMEOUT: Duration = Duration::from_secs(10);
+/// A client that reads at full speed pauses for less than this.
+const READ_PAUSE: Duration = Duration::from_millis(100);
 
 const EVICTED: &str = "TRYAGAIN this command arrived too slowly while other clients waited for memory; nothing of it was applied: retry on a new connection";
 
@@ -62,6 +64,11 @@ impl Connection {
     /// Whether large replies wait for its client to read them.
     pub(crate) fn has_backlog(&self) -> bool {
         self.out.len_bytes() >= MAX_SMALL_REPLY_BYTES && !self.is_exchange()
+    }
+
+    /// Whether it has a backlog, and has not taken any of it for a moment.
+    pub(crate) fn has_stopped_reading(&self, now: Mono) -> bool {
+        self.has_backlog() && !self.is_in(Queue::Flush) && now - self.last_written >= READ_PAUSE
     }
 
     /// Gives up the input that holds its memory, unless that is already on its way. Returns whether

@@ -359,6 +359,26 @@ impl RespFrontend {
         }
     }
 
+    /// Closes the clients that have stopped reading until the node's large values are within its
+    /// hard limit too. Another node admits writes with such replies by its own room.
+    #[cold]
+    pub(super) fn close_silent_readers(&mut self, core: &mut Core, now: Now) {
+        self.shared.buffers.budgets.replies.note_wanted();
+        let silent = self.connections.iter().filter(|it| it.has_stopped_reading(now.mono));
+        for id in silent.map(Connection::id).collect::<Vec<_>>() {
+            if !self.shared.buffers.is_beyond_hard_limit() {
+                return;
+            }
+            self.disconnect(
+                id,
+                core,
+                now,
+                "it does not read its replies, and the node's reply buffers are full",
+            );
+            self.shared.count_slow_reader();
+        }
+    }
+
     pub(super) fn disconnect(&mut self, id: ConnectionId, core: &mut Core, now: Now, why: &str) {
         if let Some(connection) = self.connections.take(id) {
             tracing::warn!("closed the connection of client {}: {why}", connection.label());

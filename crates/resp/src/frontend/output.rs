@@ -108,8 +108,9 @@ impl RespFrontend {
         self.queues.flushed(count);
         self.send_to_monitors(core, now);
         self.count_broadcasts();
-        if self.shared.buffers.replies.own_bytes > self.shared.buffers.hard_limit_bytes() {
+        if self.shared.buffers.is_beyond_hard_limit() {
             self.close_slowest_readers(core, &mut [], now);
+            self.close_silent_readers(core, now);
         }
         if self.shared.buffers.claims.next_deadline().is_some() {
             self.resume_large_requests(now);

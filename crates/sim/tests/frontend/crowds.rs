@@ -6,7 +6,7 @@
 
 use super::*;
 use proto::ids::{GroupId, NodeId};
-use resp::limits::{MIN_REPLY_BUDGET_BYTES, MIN_REQUEST_BUDGET_BYTES};
+use resp::limits::{MAX_REPLY_BYTES, MIN_REPLY_BUDGET_BYTES, MIN_REQUEST_BUDGET_BYTES};
 
 const MIB: usize = 1024 * 1024;
 const NODES: usize = 4;
@@ -17,6 +17,8 @@ const SLOW_STEP_BYTES: usize = MIB / 8;
 /// What a socket holds.
 const SOCKET_BYTES: usize = 64 * 1024;
 const ELEMENT_BYTES: usize = 8 * 1024;
+/// The smallest budget for replies to other nodes.
+const PEER_BUDGET_BYTES: usize = 32 * MIB;
 /// A script cannot build a longer list within its memory.
 const MAX_SCRIPT_REPLY_BYTES: usize = 31 * MIB;
 
@@ -175,33 +177,44 @@ fn check(case: Case) {
         if case.kind == Kind::Write { MIN_REQUEST_BUDGET_BYTES } else { MIN_REPLY_BUDGET_BYTES };
     // The sequencer learns of large replies from its first batch.
     let extra_bytes = if case.kind == Kind::Across { 120 * MIB } else { 0 } + 2 * case.bytes;
-    let most_bytes = budget_bytes + extra_bytes + case.crowd * proto::limits::MAX_SMALL_BYTES + MIB;
+    // Another node admits writes by its own room.
+    let admitted_bytes =
+        if matches!(case.kind, Kind::Read | Kind::Range | Kind::Write) { 0 } else { PEER_BUDGET_BYTES };
+    let most_bytes =
+        budget_bytes + admitted_bytes + extra_bytes + case.crowd * proto::limits::MAX_SMALL_BYTES + MIB;
     let mut increments = 0;
+    cluster.send(&bystander, "INCR bystander");
     for step in 0.. {
         if members.iter().all(|member| member.step_bytes < FAST_STEP_BYTES || member.has_ended()) {
             break;
         }
         assert!(step * STEP_MS < 120_000, "{case:?}: a fast client still waits");
-        if step % 10 == 0 {
-            cluster.send(&bystander, "INCR bystander");
-        }
         for _ in 0..STEP_MS / 5 {
             cluster.pass(5);
             for at in 0..NODES {
                 let (clients, peers) =
                     cluster.0.with_frontend(at, |it, core, _| (it.held_bytes(), core.peer_reply_bytes()));
                 assert!(clients <= most_bytes, "{case:?}: clients hold {} MiB", clients / MIB);
-                assert!(peers <= 32 * MIB + extra_bytes, "{case:?}: peers wait for {} MiB", peers / MIB);
+                assert!(
+                    peers <= PEER_BUDGET_BYTES + extra_bytes,
+                    "{case:?}: peers wait for {} MiB",
+                    peers / MIB
+                );
             }
         }
-        if step % 10 == 9 {
+        // At its deadline, an increment would get an error.
+        let reply = bystander.replies();
+        if !reply.is_empty() {
             increments += 1;
-            assert_eq!(bystander.replies(), format!(":{increments}"), "{case:?}");
+            assert_eq!(reply, format!(":{increments}"), "{case:?}");
+            cluster.send(&bystander, "INCR bystander");
         }
         for member in members.iter_mut().filter(|member| member.step_bytes > 0 && !member.has_ended()) {
             member.transfer(&mut cluster, member.step_bytes);
         }
     }
+    cluster.pass(2_000);
+    assert_eq!(bystander.replies(), format!(":{}", increments + 1), "{case:?}");
     for member in members.iter().filter(|member| member.step_bytes == FAST_STEP_BYTES) {
         let is_done = if case.kind == Kind::Write {
             member.head.starts_with(b"+OK")
@@ -237,6 +250,22 @@ fn stalled_readers_of_a_range_make_room_at_a_node_without_a_replica() {
     });
 }
 
+/// The leader has room for each of these replies, and cannot know that the follower has none.
+#[test]
+fn writes_that_arrive_one_by_one_cannot_fill_a_follower_with_their_replies() {
+    let case =
+        Case { kind: Kind::Read, bytes: 6 * MIB, crowd: 70, pace: Pace::Stalled, place: Place::Follower };
+    let (mut cluster, node) = start(case);
+    for number in 0..case.crowd {
+        let client = cluster.connect_to(node, peer(Port::default()));
+        cluster.signal(&client, |wire| wire.write_room = Some(0));
+        cluster.send(&client, &format!("MULTI; GETRANGE value {number} -1; EXPIRE value 9999; EXEC"));
+        cluster.pass(200);
+        let held_bytes = cluster.0.with_frontend(node, |frontend, _, _| frontend.held_bytes());
+        assert!(held_bytes <= MIN_REPLY_BUDGET_BYTES + MAX_REPLY_BYTES, "{} MiB", held_bytes / MIB);
+    }
+}
+
 #[test]
 fn transactions_with_large_replies_take_turns() {
     check(Case {
@@ -257,9 +286,7 @@ fn check_every_crowd(kind: Kind) {
         }
         for pace in [Pace::Fast, Pace::Slow, Pace::Stalled] {
             for place in [Place::Leader, Place::Follower, Place::WithoutReplica] {
-                let case = Case { kind, bytes, crowd, pace, place };
-                eprintln!("{case:?}");
-                check(case);
+                check(Case { kind, bytes, crowd, pace, place });
             }
         }
     }
