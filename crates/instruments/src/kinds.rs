@@ -167,5 +167,6 @@ kinds! {
         LeasesGranted "leases-granted" = Message::LeasesGranted(_),
         Parcel "parcel" = Message::Parcel(..),
         Deferred "deferred" = Message::Deferred { .. },
+        RepliesFull "replies-full" = Message::RepliesFull(_),
     }
 }

@@ -190,7 +190,7 @@ impl Core {
     pub(super) fn report_reply_room(&mut self, bytes: usize) {
         let outbox = &mut self.env.outputs.outbox;
         let was_full = outbox.room().free_bytes() == 0;
-        outbox.room_mut().report(bytes);
+        outbox.report_room(bytes);
         self.bulk.may_fetch |= was_full && bytes > 0 && !self.bulk.arriving.is_empty();
     }
 
@@ -222,7 +222,7 @@ impl Core {
         let now = self.env.facts.now.mono;
         let outbox = &mut self.env.outputs.outbox;
         outbox.expire_parcels(now);
-        outbox.room_mut().tick(self.env.memory.limit_bytes(), self.env.facts.layout.count(), now);
+        outbox.tick_room(self.env.memory.limit_bytes(), self.env.facts.layout.count(), now);
         self.coordinator.tick_deferred(outbox);
         if !self.bulk.arriving.is_empty() {
             let is_awaited = |request| self.coordinator.awaits(request) || self.sequencer.awaits(request);

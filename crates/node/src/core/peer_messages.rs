@@ -134,6 +134,13 @@ impl Core {
         let env = &mut self.env;
         let from = sender.node();
         let now = env.facts.now.mono;
+        if env.outputs.outbox.room().reported_bytes() == 0
+            && let Message::WriteReply { .. }
+            | Message::TentativeReply { .. }
+            | Message::SequencerReplies { .. } = message
+        {
+            env.outputs.outbox.report_full(sender);
+        }
         match message {
             Message::Announce(announce) => self.announced(from, announce),
             Message::Ping { sent_ns } => env.outputs.outbox.answer(sender, Message::Pong { sent_ns }),
@@ -188,6 +195,7 @@ impl Core {
             reply @ Message::ReadReply { id: FIRST_READ_ID.., .. } => {
                 self.readiness.target_received(&env.facts, &env.replicas, &reply)
             }
+            Message::RepliesFull(is_full) => env.outputs.outbox.note_full(from, is_full),
             Message::Deferred { incarnation, request, bytes } => {
                 self.coordinator.deferred(from, incarnation, request, bytes as usize)
             }

@@ -643,4 +643,7 @@ pub enum Message {
         /// About how large its reply is.
         bytes: u64,
     },
+    /// Whether the sender's clients lack room for large replies. The receiver defers its requests
+    /// meanwhile.
+    RepliesFull(bool),
 }

@@ -42,7 +42,7 @@ impl Versions {
     /// The first version in which a success means that a request was applied, and an error that
     /// nothing was, also at a limit, with a request ID and at an expiry.
     pub const EXACT_REPLIES: u8 = 17;
-    /// The first version with `Message::Deferred`.
+    /// The first version with `Message::Deferred` and `Message::RepliesFull`.
     pub const DEFERRED_REPLIES: u8 = 17;
     /// The first version with `SelectionRead::Encoded`.
     pub const ENCODED_LISTINGS: u8 = 17;

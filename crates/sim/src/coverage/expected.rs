@@ -178,6 +178,7 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     (Family::Messages, "read-index", "the library's own; never travels between nodes"),
     (Family::Messages, "read-index-response", "the library's own; never travels between nodes"),
     (Family::Messages, "transfer-leader", "the library's own; never travels between nodes"),
+    (Family::Messages, "replies-full", "only the crowds of the frontend's tests fill that budget"),
     (Family::Messages, "retired", "it cannot be constructed"),
     (Family::Replies, "Level", "every client asks for a level that its command has"),
     (Family::Branches, "a write of fields lost all of them", "only a write of protocol 15 or earlier can"),

@@ -157,6 +157,7 @@ fn message(message: &Message) -> String {
         | Message::LeasesGranted(_)
         | Message::Parcel(..)
         | Message::Deferred { .. }
+        | Message::RepliesFull(_)
         | Message::ShardWeights { .. }
         | Message::Region(_)
         | Message::Idle { .. }

@@ -6,7 +6,7 @@
 
 use super::*;
 use proto::ids::{GroupId, NodeId};
-use resp::limits::{MAX_REPLY_BYTES, MIN_REPLY_BUDGET_BYTES, MIN_REQUEST_BUDGET_BYTES};
+use resp::limits::{MIN_REPLY_BUDGET_BYTES, MIN_REQUEST_BUDGET_BYTES};
 
 const MIB: usize = 1024 * 1024;
 const NODES: usize = 4;
@@ -177,7 +177,7 @@ fn check(case: Case) {
         if case.kind == Kind::Write { MIN_REQUEST_BUDGET_BYTES } else { MIN_REPLY_BUDGET_BYTES };
     // The sequencer learns of large replies from its first batch.
     let extra_bytes = if case.kind == Kind::Across { 120 * MIB } else { 0 } + 2 * case.bytes;
-    // Another node admits writes by its own room.
+    // Another node admits writes by its own room, until it has heard that this one has none.
     let admitted_bytes =
         if matches!(case.kind, Kind::Read | Kind::Range | Kind::Write) { 0 } else { PEER_BUDGET_BYTES };
     let most_bytes =
@@ -250,7 +250,7 @@ fn stalled_readers_of_a_range_make_room_at_a_node_without_a_replica() {
     });
 }
 
-/// The leader has room for each of these replies, and cannot know that the follower has none.
+/// The leader has room for each of these replies, so the follower must tell it that it has none.
 #[test]
 fn writes_that_arrive_one_by_one_cannot_fill_a_follower_with_their_replies() {
     let case =
@@ -262,7 +262,7 @@ fn writes_that_arrive_one_by_one_cannot_fill_a_follower_with_their_replies() {
         cluster.send(&client, &format!("MULTI; GETRANGE value {number} -1; EXPIRE value 9999; EXEC"));
         cluster.pass(200);
         let held_bytes = cluster.0.with_frontend(node, |frontend, _, _| frontend.held_bytes());
-        assert!(held_bytes <= MIN_REPLY_BUDGET_BYTES + MAX_REPLY_BYTES, "{} MiB", held_bytes / MIB);
+        assert!(held_bytes <= MIN_REPLY_BUDGET_BYTES + PEER_BUDGET_BYTES, "{} MiB", held_bytes / MIB);
     }
 }
 

@@ -1,6 +1,7 @@
 //! The outbox with its flow control, and what a worker has measured of its peers.
 
 pub(crate) mod absences;
+mod full_nodes;
 pub(crate) mod outbox;
 pub mod parcels;
 pub(crate) mod peers;

@@ -83,7 +83,7 @@ impl ReplyRoom {
     }
 
     /// Records the frontend's report.
-    pub fn report(&mut self, bytes: usize) {
+    pub(crate) fn report(&mut self, bytes: usize) {
         self.free_bytes = bytes;
     }
 
@@ -139,7 +139,7 @@ impl ReplyRoom {
 
     /// Follows the memory limit of a node with so many workers, and ends old promises. Called once
     /// per tick.
-    pub fn tick(&mut self, limit_bytes: Option<u64>, workers: usize, now: Mono) {
+    pub(crate) fn tick(&mut self, limit_bytes: Option<u64>, workers: usize, now: Mono) {
         let share_bytes = limit_bytes.map_or(usize::MAX, |limit| (limit / TRAFFIC_BUDGET_DIVISOR) as usize);
         let whole_bytes = self.whole_bytes;
         self.peer_budget_bytes =

@@ -102,6 +102,7 @@ impl Layout {
             | Message::LeasesGranted(_)
             | Message::Parcel(..)
             | Message::Deferred { .. }
+            | Message::RepliesFull(_)
             | Message::Ping { .. }
             | Message::Pong { .. }
             | Message::TwoPhase { step: TwoPhaseStep::Answered { .. }, .. }

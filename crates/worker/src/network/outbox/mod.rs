@@ -13,6 +13,7 @@ mod recipients;
 mod replies;
 mod weights;
 
+use super::full_nodes::FullNodes;
 pub(crate) use weights::weight_bytes;
 
 use super::absences::Absences;
@@ -74,6 +75,7 @@ pub struct Outbox {
     absences: Absences,
     offered: Offered,
     room: ReplyRoom,
+    full_nodes: FullNodes,
     excused: Excused,
     /// When a slow command or a large frame was last known to hold up each node's replies.
     held_up: SmallMap<NodeId, Mono>,

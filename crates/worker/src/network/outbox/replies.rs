@@ -29,7 +29,7 @@ impl Outbox {
         &self.room
     }
 
-    /// The room for large replies, to report or take some.
+    /// The room for large replies, to take some.
     #[inline]
     pub fn room_mut(&mut self) -> &mut ReplyRoom {
         &mut self.room
@@ -41,8 +41,38 @@ impl Outbox {
             return self.room.free_bytes() > 0;
         }
         !self.can_defer(node)
-            || self.windows.get(&node).is_none_or(|window| window.has_room_for_reply())
+            || !self.full_nodes.contains(node)
+                && self.windows.get(&node).is_none_or(|window| window.has_room_for_reply())
                 && self.room.has_room_for_peers(self.peer_reply_bytes())
+    }
+
+    /// Records the frontend's room for replies. With any, other nodes may admit writes again.
+    pub fn report_room(&mut self, bytes: usize) {
+        self.room.report(bytes);
+        while bytes > 0
+            && let Some(to) = self.full_nodes.withdraw()
+        {
+            self.answer(to, Message::RepliesFull(false));
+        }
+    }
+
+    /// Tells a worker that has replied to a write that this node has no room for more.
+    #[cold]
+    pub fn report_full(&mut self, to: CoordinatorId) {
+        if to.node() != self.me && self.can_defer(to.node()) && self.full_nodes.notify(to) {
+            self.answer(to, Message::RepliesFull(true));
+        }
+    }
+
+    /// Handles such a message of another node.
+    pub fn note_full(&mut self, node: NodeId, is_full: bool) {
+        self.full_nodes.receive(node, is_full);
+    }
+
+    /// Follows the memory limit of a node with so many workers, and ends old promises and notices.
+    pub fn tick_room(&mut self, limit_bytes: Option<u64>, workers: usize, now: Mono) {
+        self.room.tick(limit_bytes, workers, now);
+        self.full_nodes.tick(now);
     }
 
     /// The bytes of the large replies that are on their way to other nodes, or wait to be fetched.

@@ -65,7 +65,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::Health(report) => report.slow_peers.len() * 4 + report.outdated.len() * 2,
             Message::LeasesWanted(wanted) => wanted.requests.len() * 24,
             Message::Parcel(_, ParcelStep::Chunk { bytes, .. }) => bytes.len(),
-            Message::Parcel(..) | Message::Deferred { .. } => 0,
+            Message::Parcel(..) | Message::Deferred { .. } | Message::RepliesFull(_) => 0,
             Message::LeasesGranted(granted) => granted.grants.len() * 16,
             Message::ShardWeights { weights } => weights.len() * 12,
             Message::Idle { leads, follows } => leads.len_bytes() + follows.len_bytes(),
