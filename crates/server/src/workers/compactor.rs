@@ -24,6 +24,8 @@ const STEP_BYTES: usize = 1024 * 1024;
 const STEP_INTERVAL: Duration = Duration::from_millis(3);
 /// The memory that a node needs beyond its data and a tenth of that.
 const OVERHEAD_BYTES: u64 = 32 * MIB;
+/// With little data a pass is short, so it is worth a smaller gain, down to this one.
+const MIN_GAIN_BYTES: u64 = 4 * MIB;
 /// The time between two passes, if data was deleted or has stopped growing, and if only the unused
 /// memory has grown.
 const REST_AFTER_CHANGES: Duration = Duration::from_secs(3);
@@ -85,14 +87,15 @@ impl Trigger {
         let least_unused_bytes = self.least_unused_bytes.unwrap_or(OVERHEAD_BYTES).min(unused_bytes);
         self.least_unused_bytes = Some(least_unused_bytes);
         let has_rested = |rest: Duration| self.last_pass_ended.is_none_or(|ended| now - ended >= rest);
-        let has_shrunk = self.most_data_bytes - data_bytes >= (data_bytes / 16).max(4 * MIB);
-        let has_spread = unused_bytes - least_unused_bytes >= (data_bytes / 8).max(OVERHEAD_BYTES);
+        let has_shrunk = self.most_data_bytes - data_bytes >= (data_bytes / 16).max(MIN_GAIN_BYTES);
+        let tolerated_bytes = (data_bytes / 2).clamp(MIN_GAIN_BYTES, OVERHEAD_BYTES);
+        let has_spread = unused_bytes - least_unused_bytes >= (data_bytes / 8).max(tolerated_bytes);
         // Values that grow leave their smaller blocks behind.
         let is_steady = std::mem::replace(&mut self.last_data_bytes, data_bytes) == data_bytes;
-        let has_grown =
-            is_steady && data_bytes.saturating_sub(self.first_data_bytes) >= (data_bytes / 16).max(4 * MIB);
+        let has_grown = is_steady
+            && data_bytes.saturating_sub(self.first_data_bytes) >= (data_bytes / 16).max(MIN_GAIN_BYTES);
         let has_changed = has_shrunk || has_spread && has_grown;
-        let is_due = unused_bytes > data_bytes / 10 + OVERHEAD_BYTES
+        let is_due = unused_bytes > data_bytes / 10 + tolerated_bytes
             && (has_changed && has_rested(REST_AFTER_CHANGES) || has_spread && has_rested(REST));
         if is_due {
             self.most_data_bytes = data_bytes;
@@ -182,8 +185,14 @@ mod tests {
     #[test]
     fn the_buffers_of_a_first_load_cause_no_pass() {
         let empty = [(17, 0); 3];
-        let loaded = [(49, 14); 100];
+        let loaded = [(135, 100); 100];
         assert_eq!(passes_during(empty.into_iter().chain(loaded)), [0; 0]);
+    }
+
+    #[test]
+    fn a_little_data_that_has_left_gaps_gets_one_pass() {
+        let seconds = [(17, 0), (34, 6)].into_iter().chain([(27, 6); 100]);
+        assert_eq!(passes_during(seconds), [1]);
     }
 
     #[test]
