@@ -11,6 +11,7 @@ use resp::limits::{MIN_REPLY_BUDGET_BYTES, MIN_REQUEST_BUDGET_BYTES};
 const MIB: usize = 1024 * 1024;
 const NODES: usize = 4;
 const STEP_MS: u64 = 50;
+const MIN_LIMIT_BYTES: usize = 64 * MIB;
 /// The bytes that a fast client sends or reads in each step, and all slow ones together.
 const FAST_STEP_BYTES: usize = 8 * MIB;
 const SLOW_STEP_BYTES: usize = MIB / 8;
@@ -132,7 +133,9 @@ fn leaders(cluster: &mut Node) -> Vec<Option<(proto::ids::Term, NodeId)>> {
 }
 
 fn start(case: Case) -> (Node, usize) {
-    let limit = |config: &mut worker::config::Config| config.memory_limit_bytes = Some(512 * MIB as u64);
+    // A value that is replaced needs room beside the new ones.
+    let limit_bytes = MIN_LIMIT_BYTES.max(8 * case.bytes) as u64;
+    let limit = move |config: &mut worker::config::Config| config.memory_limit_bytes = Some(limit_bytes);
     let mut cluster =
         Node(World::scripted(Params::scripted(NODES, if case.kind == Kind::Across { 2 } else { 1 }), limit));
     cluster.0.start_cluster().unwrap();
@@ -147,16 +150,20 @@ fn start(case: Case) -> (Node, usize) {
     let node = (1..=NODES as u64).map(NodeId).find(is_place).unwrap().0 as usize - 1;
     let writer = cluster.connect();
     let (command, element_bytes) = match case.kind {
-        Kind::Read | Kind::Write => ("$3\r\nSET\r\n$5\r\nvalue", case.bytes),
-        _ => ("$5\r\nRPUSH\r\n$4\r\nlist", ELEMENT_BYTES.min(case.bytes)),
+        Kind::Read | Kind::Write => (["SET", "value"], case.bytes),
+        _ => (["RPUSH", "list"], ELEMENT_BYTES.min(case.bytes)),
     };
-    let write = format!("*3\r\n{command}\r\n${element_bytes}\r\n{}\r\n", "x".repeat(element_bytes));
-    cluster.signal(&writer, |wire| wire.sent.extend(write.repeat(case.bytes / element_bytes).as_bytes()));
-    cluster.pass(10_000);
-    assert_eq!(
-        writer.replies().split(' ').filter(|it| it.starts_with(['+', ':'])).count(),
-        case.bytes / element_bytes
-    );
+    // The checkers copy the whole list at each write, so it gets few.
+    let element = "x".repeat(element_bytes);
+    for elements in vec![element.as_str(); case.bytes / element_bytes].chunks(8 * MIB / ELEMENT_BYTES) {
+        let mut request = format!("*{}\r\n", 2 + elements.len());
+        for word in command.iter().chain(elements) {
+            request += &format!("${}\r\n{word}\r\n", word.len());
+        }
+        cluster.signal(&writer, |wire| wire.sent.extend(request.as_bytes()));
+        cluster.pass(3_000);
+        assert!(writer.replies().starts_with(['+', ':']), "{case:?}");
+    }
     (cluster, node)
 }
 
@@ -278,15 +285,20 @@ fn transactions_with_large_replies_take_turns() {
 }
 
 fn check_every_crowd(kind: Kind) {
+    // The reply with a list has headers, which count for its limit.
+    let most_bytes = if matches!(kind, Kind::Read | Kind::Write) { 64 * MIB } else { 62 * MIB };
+    let tenfold = (10 * MIN_LIMIT_BYTES / 1_000).next_multiple_of(ELEMENT_BYTES);
     let loads =
-        [(1024, 1_000), (256 * 1024, 1_000), (6 * MIB, 1), (6 * MIB, 50), (30 * MIB, 10), (62 * MIB, 3)];
+        [(1024, 1_000), (tenfold, 1_000), (6 * MIB, 1), (6 * MIB, 50), (30 * MIB, 10), (most_bytes, 3)];
     for (bytes, crowd) in loads {
         if kind == Kind::Script && bytes > MAX_SCRIPT_REPLY_BYTES {
             continue;
         }
         for pace in [Pace::Fast, Pace::Slow, Pace::Stalled] {
             for place in [Place::Leader, Place::Follower, Place::WithoutReplica] {
-                check(Case { kind, bytes, crowd, pace, place });
+                let case = Case { kind, bytes, crowd, pace, place };
+                println!("{case:?}");
+                check(case);
             }
         }
     }
