@@ -208,7 +208,6 @@ marks! {
     OverlayExtended: "a request uses the cached overlay of its key",
     LifetimeMoved: "a new expiry moves the lifetime of an unresolved write",
     NumberedBefore: "a resolved operation repeated a request ID",
-    StartedWithoutOffers: "a node started without a protocol, and without the offers of bootstrap",
     LegacyWrite: "a write met the rules of an earlier protocol",
     // snapshots
     OfferOutdated: "a snapshot was offered to a replica that needed none",

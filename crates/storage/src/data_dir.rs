@@ -27,7 +27,7 @@ const LEN_BYTES: usize = 28;
 
 /// The files that hold the node's identity and its peers' addresses. Clearing a directory keeps
 /// them.
-const KEPT: [&str; 5] = [IDENTITY_FILE, DATA_DIR_FILE, METADATA_FILE, "founder", "founding"];
+const KEPT: [&str; 6] = [IDENTITY_FILE, DATA_DIR_FILE, METADATA_FILE, "founder", "founding", "offers"];
 
 /// The lifecycle phase of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -116,7 +116,7 @@ pub struct Config {
     /// Whether this node keeps the cluster from switching to a version that the previous release
     /// does not support.
     pub holds_upgrade: bool,
-    /// The versions that other initial members have offered to this process during bootstrap.
+    /// The versions that other initial members have offered during bootstrap.
     pub initial_versions: BTreeMap<NodeId, u8>,
     /// Times the execution of commands, for the slow log and the statistics.
     pub execution_clock: ExecutionClock,

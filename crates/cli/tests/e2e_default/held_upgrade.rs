@@ -43,6 +43,30 @@ fn back_up(cluster: &ManualCluster) -> PathBuf {
 
 #[test]
 #[ignore = "ci: starts processes"]
+fn a_new_cluster_starts_at_the_newest_version_although_its_nodes_die_after_bootstrap() {
+    let cluster = ManualCluster::new();
+    let first = cluster.address(0, 200);
+    let options = ["--bootstrap-expect", "3", "--shards", "1", "--join", &first];
+    let processes = [0, 1, 2].map(|node| cluster.spawn(node, &options));
+    wait_for_protocol(&cluster, 0, NEWEST);
+    drop(processes);
+    // Leave the files that exist when bootstrap ends.
+    for node in [0, 1] {
+        for file in std::fs::read_dir(cluster.data(node)).expect("it exists").flatten() {
+            if !["founder", "offers", "founding", "identity"].iter().any(|name| file.file_name() == *name) {
+                std::fs::remove_file(file.path()).expect("it is a file");
+            }
+        }
+    }
+    let _survivors = [0, 1].map(|node| cluster.spawn(node, &options));
+    cluster.until(0, "it is ready", |status| status["ready"] == true);
+    let status: Value =
+        serde_json::from_slice(&cluster.quartet(0, &["status", "--json"]).stdout).expect("JSON");
+    assert_eq!(status["protocol"], NEWEST);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
 fn one_member_holds_a_new_cluster_and_its_backups_at_the_previous_version() {
     let cluster = ManualCluster::new();
     let first = cluster.address(0, 200);

@@ -161,9 +161,6 @@ impl Core {
         core.stable.follow_memory(&core.env.memory);
         core.stable.configure(&core.env.facts.metadata, core.env.facts.config.expects_causal);
         core.coordinator.follow_cut(core.stable.cut().map(|cut| cut.time), core.stable.is_isolated());
-        if core.awaits_protocol() && core.env.facts.config.initial_versions.is_empty() {
-            reached(Mark::StartedWithoutOffers);
-        }
         core.coordinator.await_protocol(core.awaits_protocol(), &core.env.facts.routing);
         core
     }

@@ -88,10 +88,10 @@ fn member_versions(facts: &Facts) -> impl Iterator<Item = Option<u8>> {
         }
         // A silent member may return with the previous release, or hold the upgrade. Only a
         // cluster that does not serve yet relies on its last offer.
-        if !facts.answers(node) && !facts.routing.awaits_protocol() {
-            return None;
+        if facts.routing.awaits_protocol() {
+            return facts.peers.speaks(node).or_else(|| facts.config.initial_versions.get(&node).copied());
         }
-        facts.peers.speaks(node).or_else(|| facts.config.initial_versions.get(&node).copied())
+        facts.peers.speaks(node).filter(|_| facts.answers(node))
     })
 }
 

@@ -1,16 +1,15 @@
 //! The event loop before the node is a member. It bootstraps or joins a cluster, and stores the
 //! small files of both steps.
 //!
-//! `ID_FILE` contains the data directory's random id, and `BOOTSTRAP_FILE` the one set that it
-//! confirmed. `metadata::bootstrap` makes the decisions; this module persists them and sends the
-//! messages. Meanwhile Redis clients get `-LOADING`, and HTTP data requests get 503.
+//! `metadata::bootstrap` makes the decisions; this module persists them and sends the messages.
+//! Meanwhile Redis clients get `-LOADING`, and HTTP data requests get 503.
 
 use crate::config::Config;
 use crate::disk::DataDirDisk;
 use crate::driver::runtime::{LINKS, RESP, Runtime};
 use crate::error::ServerError;
 use crate::frontends::redis::EarlyClients;
-use crate::links::{LinkEvent, Links};
+use crate::links::LinkEvent;
 use crate::startup::open_node;
 use metadata::Address;
 use metadata::bootstrap::{
@@ -18,10 +17,11 @@ use metadata::bootstrap::{
     Joining, Output, ProposedIdentity, StoredBootstrap, Welcome,
 };
 use mio::{Interest, Token};
-use proto::ids::ClusterId;
+use proto::ids::{ClusterId, NodeId};
 use proto::limits::MAX_BOOTSTRAP_ADDRESSES;
 use proto::peer::versions::{Versions, unfinished_upgrade};
 use proto::time::Mono;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::disk::{Disk, DiskError};
 
@@ -29,6 +29,8 @@ use storage::disk::{Disk, DiskError};
 pub(crate) const ID_FILE: &str = "founder";
 /// The file with the set that this node confirmed.
 const BOOTSTRAP_FILE: &str = "founding";
+/// The file with the protocol versions that the initial members have offered.
+const OFFERS_FILE: &str = "offers";
 const TICK: Duration = Duration::from_millis(100);
 /// How long a node listens before it bootstraps alone. Peers retry a lost member once a second.
 const ALONE_AFTER: Duration = Duration::from_millis(1100);
@@ -77,6 +79,29 @@ pub(crate) fn data_dir_id(disk: &mut DataDirDisk) -> Result<u128, ServerError> {
 fn stored(disk: &mut DataDirDisk) -> Result<Option<StoredBootstrap>, ServerError> {
     let Some(bytes) = whole(disk, BOOTSTRAP_FILE)? else { return Ok(None) };
     StoredBootstrap::decode(&bytes).map(Some).map_err(|error| unreadable(BOOTSTRAP_FILE, error))
+}
+
+/// The versions that the members of a set have offered at this start or an earlier one.
+pub(crate) fn offers(
+    runtime: &Runtime,
+    disk: &mut DataDirDisk,
+    set: &BootstrapSet,
+) -> Result<BTreeMap<NodeId, u8>, ServerError> {
+    let mut offers = match whole(disk, OFFERS_FILE)? {
+        Some(bytes) => serde_json::from_slice(&bytes).map_err(|error| unreadable(OFFERS_FILE, error))?,
+        None => BTreeMap::new(),
+    };
+    let heard = runtime.bootstrap_versions.iter();
+    offers.extend(heard.filter_map(|(id, version)| Some((set.node_id_of(*id)?, *version))));
+    Ok(offers)
+}
+
+/// Stores a set that this node confirms. The offers come first, so that no start finds only the
+/// set.
+fn store(runtime: &Runtime, disk: &mut DataDirDisk, stored: &StoredBootstrap) -> Result<(), ServerError> {
+    let offers = serde_json::to_vec(&offers(runtime, disk, &stored.set)?).expect("it has only numbers");
+    replace(disk, OFFERS_FILE, &offers).map_err(|error| unreadable(OFFERS_FILE, error))?;
+    replace(disk, BOOTSTRAP_FILE, &stored.encode()).map_err(|error| unreadable(BOOTSTRAP_FILE, error))
 }
 
 /// Whether this node confirmed a set at an earlier start.
@@ -132,27 +157,27 @@ pub(crate) fn run(
     if config.is_standalone() && is_new {
         wait_for_others(runtime)?;
     }
-    let end = before_serving(runtime, "the cluster is not bootstrapped yet", false, |_, now, message| {
-        bootstrap.step(now, message.map_or(Input::Tick, Input::Message));
-        let mut actions = Vec::new();
-        while let Some(output) = bootstrap.drain() {
-            actions.push(match output {
-                Output::Send { to, message } => StartupAction::Send(to, message),
-                Output::Store(set) => {
-                    may_bootstrap.clone()?;
-                    replace(disk, BOOTSTRAP_FILE, &set.encode())
-                        .map_err(|error| unreadable(BOOTSTRAP_FILE, error))?;
-                    bootstrap.step(now, Input::Stored);
-                    continue;
-                }
-                Output::Bootstrapped(set) => StartupAction::End(Ok(set)),
-                Output::Join(addresses) => StartupAction::End(Err(addresses)),
-                Output::Waiting(message) => StartupAction::Wait(message),
-                Output::Failed(message) => return Err(ServerError::new(message)),
-            });
-        }
-        Ok(actions)
-    })?;
+    let end =
+        before_serving(runtime, "the cluster is not bootstrapped yet", false, |runtime, now, message| {
+            bootstrap.step(now, message.map_or(Input::Tick, Input::Message));
+            let mut actions = Vec::new();
+            while let Some(output) = bootstrap.drain() {
+                actions.push(match output {
+                    Output::Send { to, message } => StartupAction::Send(to, message),
+                    Output::Store(set) => {
+                        may_bootstrap.clone()?;
+                        store(runtime, disk, &set)?;
+                        bootstrap.step(now, Input::Stored);
+                        continue;
+                    }
+                    Output::Bootstrapped(set) => StartupAction::End(Ok(set)),
+                    Output::Join(addresses) => StartupAction::End(Err(addresses)),
+                    Output::Waiting(message) => StartupAction::Wait(message),
+                    Output::Failed(message) => return Err(ServerError::new(message)),
+                });
+            }
+            Ok(actions)
+        })?;
     if let Ok(set) = &end {
         check_offers(runtime, set)?;
     }
@@ -216,7 +241,11 @@ pub(crate) fn before_serving<T>(
     runtime: &mut Runtime,
     waiting: &str,
     is_alone: bool,
-    mut step: impl FnMut(&mut Links, Mono, Option<BootstrapMessage>) -> Result<Vec<StartupAction<T>>, ServerError>,
+    mut step: impl FnMut(
+        &mut Runtime,
+        Mono,
+        Option<BootstrapMessage>,
+    ) -> Result<Vec<StartupAction<T>>, ServerError>,
 ) -> Result<T, ServerError> {
     if let Some(listener) = &mut runtime.resp_listener {
         let registered = runtime.poll.registry().register(listener, Token(RESP), Interest::READABLE);
@@ -236,7 +265,7 @@ pub(crate) fn before_serving<T>(
                     if versions.len() < MAX_BOOTSTRAP_ADDRESSES || versions.contains_key(&message.sender.id) {
                         versions.insert(message.sender.id, speaks);
                     }
-                    actions.extend(step(&mut runtime.links, now, Some(*message))?)
+                    actions.extend(step(runtime, now, Some(*message))?)
                 }
                 LinkEvent::Outdated(message) | LinkEvent::Removed(message) => {
                     return Err(ServerError::new(message));
@@ -258,7 +287,7 @@ pub(crate) fn before_serving<T>(
         }
         if now >= next_tick {
             next_tick = now + TICK;
-            actions.extend(step(&mut runtime.links, now, None)?);
+            actions.extend(step(runtime, now, None)?);
         }
         for action in actions {
             match action {

@@ -255,11 +255,7 @@ fn start_cores(
     member: Member,
 ) -> Result<Vec<Core>, ServerError> {
     let mut settings = default_settings(runtime.clock, identity, set, member);
-    // The initial members have the node ids from 1, in the order of the set.
-    settings.initial_versions = (1..)
-        .zip(&settings.bootstrap_set.members)
-        .filter_map(|(node, member)| Some((NodeId(node), *runtime.bootstrap_versions.get(&member.id)?)))
-        .collect();
+    settings.initial_versions = bootstrap::offers(runtime, disk, &settings.bootstrap_set)?;
     settings.execution_clock = proto::request::timing::ExecutionClock::new(crate::os::clock::monotonic_us);
     settings.holds_upgrade = config.holds_upgrade;
     limit.configure(&mut settings);

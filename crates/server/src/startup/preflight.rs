@@ -68,7 +68,7 @@ pub(crate) fn in_named_cluster(
         return find_conflict(runtime, check)?.map_or(Ok(()), Err);
     }
     // The list may be old, and name nodes that have left. So silence is no reason to wait.
-    before_serving(runtime, CHECKING_JOIN, false, |links, now, _| {
+    before_serving(runtime, CHECKING_JOIN, false, |Runtime { links, .. }, now, _| {
         let mut foreign = None;
         let mut is_pending = false;
         for address in &others {
@@ -94,7 +94,7 @@ pub(crate) fn in_named_cluster(
 
 /// Runs the check until it passes or finds a conflict.
 fn find_conflict(runtime: &mut Runtime, mut check: JoinCheck) -> Result<Option<ServerError>, ServerError> {
-    before_serving(runtime, CHECKING_JOIN, false, |links, now, message| {
+    before_serving(runtime, CHECKING_JOIN, false, |Runtime { links, .. }, now, message| {
         let outputs = check.step(now, message.as_ref(), |address| links.probe(address, now));
         let action = |output| match output {
             JoinCheckOutput::Send { to, message } => StartupAction::Send(to, message),
@@ -131,17 +131,20 @@ pub(crate) fn moved(
         return Ok(());
     }
     hide_identity(runtime);
-    before_serving(runtime, "this node is checking its previous address", false, |links, now, _| match links
-        .probe(old, now)
-    {
-        Probe::Pending => Ok(Vec::new()),
-        Probe::Member { cluster, node } if (cluster, node) == (identity.cluster, identity.node) => {
-            Err(ServerError::new(format!(
-                "node {node} is already running at {old}, so this data directory is a copy; a copy must not run beside its original. To clone a cluster, use `quartet backup` and `quartet restore`"
-            )))
-        }
-        _ => Ok(vec![StartupAction::End(())]),
-    })
+    before_serving(
+        runtime,
+        "this node is checking its previous address",
+        false,
+        |Runtime { links, .. }, now, _| match links.probe(old, now) {
+            Probe::Pending => Ok(Vec::new()),
+            Probe::Member { cluster, node } if (cluster, node) == (identity.cluster, identity.node) => {
+                Err(ServerError::new(format!(
+                    "node {node} is already running at {old}, so this data directory is a copy; a copy must not run beside its original. To clone a cluster, use `quartet backup` and `quartet restore`"
+                )))
+            }
+            _ => Ok(vec![StartupAction::End(())]),
+        },
+    )
 }
 
 /// Fails if the protocol version of the metadata is too old for this build, and a member runs the
@@ -157,20 +160,25 @@ pub(crate) fn upgrade_finished(
     }
     runtime.links.expect_full_stop();
     hide_identity(runtime);
-    before_serving(runtime, "this node is checking the releases of its peers", false, |links, now, _| {
-        for member in std::mem::take(&mut pending) {
-            match links.probe(&member.peer, now) {
-                Probe::Pending => pending.push(member),
-                Probe::Member { cluster, node }
-                    if cluster == metadata.cluster && links.runs_previous_release(&member.peer, now) =>
-                {
-                    return Err(ServerError::new(unfinished_upgrade(format_args!("node {node}"))));
+    before_serving(
+        runtime,
+        "this node is checking the releases of its peers",
+        false,
+        |Runtime { links, .. }, now, _| {
+            for member in std::mem::take(&mut pending) {
+                match links.probe(&member.peer, now) {
+                    Probe::Pending => pending.push(member),
+                    Probe::Member { cluster, node }
+                        if cluster == metadata.cluster && links.runs_previous_release(&member.peer, now) =>
+                    {
+                        return Err(ServerError::new(unfinished_upgrade(format_args!("node {node}"))));
+                    }
+                    _ => {}
                 }
-                _ => {}
             }
-        }
-        Ok(if pending.is_empty() { vec![StartupAction::End(())] } else { Vec::new() })
-    })
+            Ok(if pending.is_empty() { vec![StartupAction::End(())] } else { Vec::new() })
+        },
+    )
 }
 
 /// Without a cluster in the handshake, no member takes this process for the real node.

@@ -60,15 +60,12 @@ impl World {
         if self.now() < self.upgrade_begins() { Versions::OURS.oldest } else { Versions::OURS.newest }
     }
 
-    /// No write of a new cluster may meet earlier rules. The exception is a node that restarts
-    /// before the cluster has a protocol: it has lost what the others offered during bootstrap, and
-    /// must assume that a silent one runs the previous release. Call this after the coverage has
-    /// taken the marks.
+    /// No write of a new cluster may meet earlier rules. Call this after the coverage has taken the
+    /// marks.
     pub(crate) fn check_rules(&self) -> Result<(), Failure> {
         let marks = self.coverage.of(Family::Branches);
         let (_, count) = marks[Mark::LegacyWrite as usize];
-        let (_, blind_starts) = marks[Mark::StartedWithoutOffers as usize];
-        if count > 0 && self.params.protocol == Protocol::Newest && blind_starts == 0 {
+        if count > 0 && self.params.protocol == Protocol::Newest {
             let explanation = format!("writes met the rules of an earlier protocol {count} times");
             return Err(Failure::safety("a new cluster follows only today's rules", explanation));
         }

@@ -8,7 +8,7 @@ use crate::params::Params;
 use crate::world::random::Random;
 use crate::world::{World, bootstrap};
 use metadata::bootstrap::BootstrapSet;
-use proto::ids::{Incarnation, NodeId};
+use proto::ids::NodeId;
 use proto::peer::versions::Versions;
 use std::time::Duration;
 use storage::identity::Identity;
@@ -68,8 +68,8 @@ impl World {
             Tuning::Stress => stress(&mut config, params, random),
             Tuning::Custom(change) => change(&mut config),
         }
-        // Only the process that has taken part in bootstrap knows what the others have offered.
-        if config.identity.incarnation == Incarnation(1) && node < params.initial_members() {
+        // An initial member has stored what the others offered during bootstrap.
+        if node < params.initial_members() {
             let is_upgraded = params.protocol != Protocol::Newest;
             let offer = if is_upgraded { Versions::OURS.oldest } else { config.speaks };
             config.initial_versions =
