@@ -14,7 +14,7 @@ from tests.lab import DevCluster, attempt, quartet_binary, run_suite
 
 from .topology import settled
 
-MODULES = ["wire_protocol", "with_options", "documented_commands", "topology", "http_keys", "http_pages", "http_commands", "redis_cli", "redis_py", "redis_py_cluster", "levels", "server_commands", "scripts_and_transactions", "watches", "documents", "s3_backups", "eviction"]
+MODULES = ["wire_protocol", "with_options", "order", "documented_commands", "topology", "http_keys", "http_pages", "http_commands", "redis_cli", "redis_py", "redis_py_cluster", "levels", "server_commands", "scripts_and_transactions", "watches", "documents", "s3_backups", "eviction"]
 SCRIPTS = ["ioredis_plain.js", "ioredis_cluster.js", "node_redis.js"]
 SCRIPT_LIMIT_S = 60
 
@@ -49,6 +49,7 @@ def main(results):
         run_module(results, word, "sentinel", cluster)
 
     with results.case("the cluster with one shard starts and stops cleanly"), DevCluster("--shards", 1) as cluster:
+        run_module(results, word, "order", cluster)
         run_module(results, word, "one_leader", cluster)
 
     with results.case("the cluster with a password starts and stops cleanly"), DevCluster(QUARTET_REQUIREPASS="open sesame") as cluster:

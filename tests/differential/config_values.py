@@ -11,7 +11,7 @@ from . import servers
 
 # These describe the node or belong to the cluster, and have rules of their own.
 OWN_RULES = {
-    *"acl-pubsub-default appendfsync appendonly bind cluster-enabled cluster-node-scope databases maxclients port requirepass".split(),
+    *"acl-pubsub-default appendfsync appendonly bind cluster-enabled cluster-node-scope cluster-pipeline-order databases maxclients port requirepass".split(),
     *"cluster-name maxmemory maxmemory-databases maxmemory-policy maxmemory-prefixes notify-keyspace-events script-budget".split(),
 }
 VALUES = [

@@ -3,7 +3,8 @@
 
 `python3 -m tests.instructions.run` fails if a piece needs over 10 % more, and `--record` rewrites the budget.
 The pieces are those of the benchmark `hot_paths` of the crate `node`. A piece in capitals is
-the whole path of that command through three nodes. `*16` sends it in pipelines of 16.
+the whole path of that command through three nodes. `*16` sends it in pipelines of 16 that are
+ordered by slot, and `*16-ordered` in such with the full order.
 """
 
 import json

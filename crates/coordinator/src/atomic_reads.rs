@@ -16,11 +16,13 @@
 //! request overtakes a repetition.
 
 use crate::bundled_reads::{BundledRead, Split, Started, keys_of, replies_in};
-use crate::connections::{OrderingClass, ReplyOrder};
+use crate::connections::{Connection, OrderingClass, ReplyOrder};
 use crate::life_cycle::attempt::{Leg, LegId, LegOperation};
 use crate::life_cycle::waits::{End, Waits};
 use crate::life_cycle::{RecordId, State};
+use crate::pipelining::may_start_beside;
 use crate::plan::{Gather, Operation};
+use crate::read_line::{ReadResult, Validity};
 use crate::transactions::cross_shard;
 use crate::{ClientReply, Coordinator, Shortcut};
 use instruments::fast_paths::FastPath;
@@ -34,7 +36,7 @@ use proto::log::tentative::Dots;
 use proto::peer::{BundleKind, BundleReply, ReadBundle, ReadRequirement};
 use proto::request::command::{Command, Request};
 use proto::request::level::Level;
-use proto::request::outcome::Achieved;
+use proto::request::outcome::{Achieved, Lookups};
 use std::collections::BTreeSet;
 use worker::network::Outbox;
 
@@ -198,6 +200,9 @@ impl Coordinator {
         let places: Vec<_> = legs.iter().map(|leg| (leg.group, leg.as_of())).collect();
         if is_sequenced {
             self.unbundle_all(|read| read.started().connection == connection);
+            if let Some(connection) = self.connections.get_mut(&connection) {
+                connection.line.note_news(id);
+            }
         }
         for (leg, (group, as_of)) in places.into_iter().enumerate() {
             // The replies to the connection's other reads may be older than the sequencer's.
@@ -228,7 +233,16 @@ impl Coordinator {
             && !self.conditions.awaits_protocol()
             && connection.is_none_or(|it| it.is_plain() && it.sequenced.is_idle());
         let split = is_plain.then(|| Split::new(keys, &self.known_times, routing))??;
-        let may_start = connection.is_none_or(|it| it.may_read_together(split.groups()))
+        let is_in_order = |connection: &Connection| {
+            connection.may_read_together(split.groups())
+                && may_start_beside(
+                    connection,
+                    split.groups(),
+                    Some(Level::Linearizable),
+                    body.is_ordered_by_slot,
+                )
+        };
+        let may_start = connection.is_none_or(|it| is_in_order(it))
             && !split.keys().any(|(group, at)| self.precedence.may_delay(group, || Some(vec![&keys[at]])));
         may_start.then_some((kind, split))
     }
@@ -244,9 +258,10 @@ impl Coordinator {
         split: Split,
     ) {
         let connection = self.connections.entry(of).or_default();
+        connection.begin_read(id, split.groups(), Some(Level::Linearizable), body.is_ordered_by_slot);
         for (leg, group) in split.groups().enumerate() {
             connection.begin(group, OrderingClass::Read);
-            connection.enqueue_read(group, LegId { record: id, leg });
+            connection.enqueue_read(group, LegId { record: id, leg }, self.known_times.of(group));
         }
         let session = connection.session.clone();
         let first_id = self.reads.reserve(split.groups().len());
@@ -311,11 +326,12 @@ impl Coordinator {
     fn finish_bundled(&mut self, id: u64) {
         let Some(mut read) = self.requests.bundled.remove(id) else { return impossible() };
         reached(Mark::BundledReadCompletes);
-        let Started { connection, request, clock: arrived, .. } = *read.started();
+        let Started { id, connection, request, clock: arrived, .. } = *read.started();
+        let mut lookups = Lookups::default();
         for (leg, group, result, certificate) in read.results() {
             self.known_times.note(group, result.as_of);
             self.hear(group, &certificate);
-            self.stats.lookups.join(result.lookups);
+            lookups.join(result.lookups);
             if let Some(connection) = self.connections.get_mut(&connection) {
                 connection.session.see(result.seen);
                 let update = connection.dequeue_read(group, leg, Some(result.as_of));
@@ -328,7 +344,16 @@ impl Coordinator {
         let end = End { outcome: &outcome, level, is_read: true, me: self.me.node(), clock: self.clock };
         let achieved =
             Achieved { level, waited_for: Waits::cause_if_sent_at(arrived, end), ..Achieved::default() };
-        self.replies.push(ClientReply { connection, request, outcome, achieved });
+        let reply = ClientReply { connection, request, outcome, achieved };
+        if let Some(connection) = self.connections.get_mut(&connection) {
+            connection.line.end(id);
+            if !connection.line.is_empty() {
+                let result = ReadResult { reply, validity: Validity::ALWAYS, lookups };
+                return self.finish_in_line(id, read.into_body(), result);
+            }
+        }
+        self.stats.lookups.join(lookups);
+        self.replies.push(reply);
     }
 
     /// Moves the bundled read that has a leg with this ID to the general path, if there is one.

@@ -130,6 +130,10 @@ impl BundledRead {
         &self.started
     }
 
+    pub(crate) fn into_body(self) -> Request {
+        self.started.body
+    }
+
     /// Whether a leg was sent to this node.
     pub(crate) fn was_sent_to(&self, node: NodeId) -> bool {
         self.split.legs.iter().any(|leg| leg.sent.is_some_and(|(target, _)| target == node))

@@ -48,6 +48,11 @@ impl<T> ByGroup<T> {
         }
     }
 
+    #[inline]
+    pub(crate) fn values(&self) -> &[T] {
+        &self.values
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
         self.values.iter()
     }

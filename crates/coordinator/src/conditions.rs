@@ -16,12 +16,14 @@ use crate::life_cycle::{Reason, Record};
 use instruments::Planted;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, NodeId};
+use proto::ids::{ConnectionId, GroupId, NodeId};
 use proto::log::tentative::Watermark;
+use proto::peer::sequencer::{HOME, SEQUENCER_CHANNEL};
 use proto::request::command::InSession;
 use proto::request::error::{ErrorKind, Failure};
 use proto::request::level::Level;
 use proto::request::session::{Session, stranded_message};
+use worker::network::Outbox;
 use worker::time::Excused;
 
 /// The latest reports.
@@ -29,6 +31,8 @@ use worker::time::Excused;
 pub(crate) struct Conditions {
     awaits_protocol: bool,
     lacks_sequencer: bool,
+    /// The shards without a reachable quorum. It is empty unless a request waits for its turn.
+    unavailable: Vec<GroupId>,
     has_no_room: bool,
     reports_commits: bool,
     /// `None` unless requests use it.
@@ -44,6 +48,11 @@ impl Conditions {
 
     pub(crate) fn is_sequencer_available(&self) -> bool {
         !self.lacks_sequencer
+    }
+
+    /// Whether a shard, or the sequencer, is not known to be unavailable.
+    pub(crate) fn is_available(&self, group: GroupId) -> bool {
+        if group == SEQUENCER_CHANNEL { !self.lacks_sequencer } else { !self.unavailable.contains(&group) }
     }
 
     pub(crate) fn has_no_room(&self) -> bool {
@@ -62,11 +71,16 @@ impl Coordinator {
         self.wake(Reason::Protocol..=Reason::Protocol, routing);
     }
 
-    /// Records whether the sequencer's shard is available. Called once per tick.
-    pub fn follow_sequencer(&mut self, is_available: bool) {
-        self.conditions.lacks_sequencer = !is_available;
-        if !is_available {
+    /// Records which shards are available. Called once per tick.
+    pub fn follow_shards(&mut self, routing: &Routing, outbox: &Outbox) {
+        self.conditions.lacks_sequencer = !outbox.is_available(HOME, routing);
+        if self.conditions.lacks_sequencer {
             self.avoid_sequencer();
+        }
+        self.conditions.unavailable.clear();
+        if self.requests.parked(Reason::Order..=Reason::Order).next().is_some() {
+            let groups = routing.map().shards.iter().map(|placement| placement.shard.group());
+            self.conditions.unavailable.extend(groups.filter(|group| !outbox.is_available(*group, routing)));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Per-connection state: the session, the requests in flight and the requests queued behind them.
 //!
-//! Program order is the order of replies, and commands to one shard execute in arrival order
-//! (`docs/internals/reads.md`, *Sessions*, rule 7). Most commands keep this order without
+//! Commands to one shard execute in arrival order (`docs/internals/reads.md`, *The order of a
+//! connection*). Most commands keep this order without
 //! waiting for each other: strong writes have sequence numbers, a linearizable read names the write
 //! that it must see, and weak writes reach the local replica in order. The other cases wait for
 //! earlier commands to the same shard:
@@ -24,7 +24,7 @@
 //! reply reflects an older state than its predecessor's. It accepts none before the replies to the
 //! earlier writes, which may be returned.
 //!
-//! `pipelining` and `script_order` have the rules between shards.
+//! `pipelining` has the rules between shards.
 //!
 //! Invariant: queued requests start in arrival order.
 
@@ -36,7 +36,8 @@ use crate::life_cycle::schedule::Clock;
 use crate::pipelining::{SequencedActivity, SequencedKind};
 use crate::plan::Operation;
 use crate::precedence::Horizon;
-use crate::script_order::ScriptsInFlight;
+use crate::read_line::ReadLine;
+use crate::setbacks::Setbacks;
 use crate::tasks::wait_command::ConnectionWrites;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
@@ -66,6 +67,16 @@ pub(crate) enum OrderingClass {
     Sequenced(SequencedKind),
 }
 
+impl OrderingClass {
+    /// The class of a causal write that the local replica accepts without reading its key.
+    pub(crate) const CAUSAL: OrderingClass = OrderingClass::Weak(Some(Level::Causal));
+
+    /// Whether it is that of a read which goes to its shards.
+    pub(crate) fn is_read(self) -> bool {
+        matches!(self, OrderingClass::Read | OrderingClass::OrderedRead)
+    }
+}
+
 /// One client connection.
 #[derive(Debug, Default)]
 pub(crate) struct Connection {
@@ -89,7 +100,10 @@ pub(crate) struct Connection {
     pub(crate) horizon: Option<Box<Horizon>>,
     pub(crate) sequenced: SequencedActivity,
     pub(crate) backoff: Option<Box<Backoff>>,
-    pub(crate) scripts: ScriptsInFlight,
+    pub(crate) setbacks: Setbacks,
+    pub(crate) line: ReadLine,
+    /// What its causal writes in flight add to the session, as far as they have their numbers.
+    numbered: Option<Box<Session>>,
     busy: ByGroup<GroupActivity>,
 }
 
@@ -105,8 +119,6 @@ struct GroupActivity {
     last_write: u64,
     /// The series of those writes.
     series: Series,
-    /// Whether a write that is no announcement has started since the group was last idle.
-    has_record: bool,
     /// Weak writes.
     weak: usize,
     /// The common level of the weak writes, if they stay in order. With `None`, no request may
@@ -114,6 +126,10 @@ struct GroupActivity {
     weak_order: Option<Level>,
     /// The number of the newest weak write.
     last_weak: u64,
+    /// The number of the newest one that the local replica has given a dot.
+    last_numbered: u64,
+    /// A time that the shard had reached before any read in `read_queue` was sent.
+    known: Timestamp,
     /// The pending linearizable reads, in arrival order, which is also the order of their IDs.
     read_queue: SmallVec<LegId, 1>,
     /// The reads whose reply arrived out of order, with the timestamp of the state that it
@@ -191,17 +207,16 @@ impl Connection {
 
     /// Whether nothing is in flight.
     pub(crate) fn is_quiet(&self) -> bool {
-        self.busy.is_empty() && self.sequenced.is_empty()
+        self.busy.is_empty() && self.sequenced.is_empty() && self.line.is_empty()
     }
 
-    /// Whether a new request needs no more than the rules of its own shard: none is queued,
-    /// returned or blocked, no script is in flight, and the session has no dots.
+    /// Whether a new request waits at most for those in flight: none is queued, returned or
+    /// blocked, and the session has no dots.
     #[inline]
     pub(crate) fn is_plain(&self) -> bool {
         self.queue.is_empty()
             && self.backoff.is_none()
             && self.blocked_by.is_none()
-            && self.scripts.is_empty()
             && self.session.dots.is_empty()
     }
 
@@ -222,26 +237,64 @@ impl Connection {
 
     /// Whether a request is in flight at a shard, and not at the sequencer.
     pub(crate) fn has_direct_requests(&self) -> bool {
-        !self.busy.is_empty()
+        !self.busy.is_empty() || !self.line.is_empty()
     }
 
-    /// Whether a write is in flight at a shard other than those of these operations. Announcements
-    /// count only with `counts_all`.
-    pub(crate) fn has_writes_elsewhere(&self, operations: &[(GroupId, Operation)], counts_all: bool) -> bool {
-        operations.iter().any(|(group, _)| self.is_writing_beside(*group, counts_all))
+    /// Whether a request for these groups would be in flight beside one at another group.
+    #[inline]
+    pub(crate) fn is_busy_beside(&self, mut groups: impl Iterator<Item = GroupId>) -> bool {
+        match self.busy.values() {
+            [] => false,
+            [only] => groups.any(|group| group != only.group),
+            _ => true,
+        }
     }
 
-    /// Whether a write is in flight at a group other than this one. Announcements count only with
-    /// `counts_all`.
-    pub(crate) fn is_writing_beside(&self, group: GroupId, counts_all: bool) -> bool {
-        let is_writing =
-            |busy: &GroupActivity| busy.writes + busy.weak > 0 && (counts_all || busy.has_record);
-        self.busy.iter().any(|busy| busy.group != group && is_writing(busy))
+    /// Whether a causal write of this group can depend on everything in flight at the others.
+    /// Without a group, it must depend on everything.
+    pub(crate) fn is_numbered_beside(&self, group: Option<GroupId>) -> bool {
+        let is_numbered = |busy: &GroupActivity| {
+            busy.reads + busy.writes == 0
+                && busy.weak_order == Some(Level::Causal)
+                && busy.last_numbered == busy.last_weak
+        };
+        self.busy.iter().all(|busy| Some(busy.group) == group || is_numbered(busy))
     }
 
-    /// Records that the write which has just begun at this group is no announcement.
-    pub(crate) fn note_record(&mut self, group: GroupId) {
-        self.activity_at(group).has_record = true;
+    /// Records that the local replica has numbered a causal write, with the session after it.
+    pub(crate) fn note_numbered(&mut self, group: GroupId, number: u64, session: &Session) {
+        let busy = self.activity_at(group);
+        busy.last_numbered = busy.last_numbered.max(number);
+        self.numbered.get_or_insert_default().join(session);
+    }
+
+    /// What its next causal write depends on besides the session.
+    pub(crate) fn numbered(&self) -> Option<&Session> {
+        self.numbered.as_deref()
+    }
+
+    /// Records the start of a read of these groups, before it begins at any of them. It joins the
+    /// line unless it `is_exempt`, or can rely on the order of one shard.
+    #[inline]
+    pub(crate) fn begin_read(
+        &mut self,
+        id: RecordId,
+        groups: impl Iterator<Item = GroupId>,
+        level: Option<Level>,
+        is_exempt: bool,
+    ) {
+        self.line.begin(level, !self.has_direct_requests());
+        if !self.line.is_empty() || !is_exempt && self.is_busy_beside(groups) {
+            self.line.join(id, None);
+        }
+    }
+
+    /// Records the newest version in the reply to a linearizable read, before it leaves its queue.
+    #[inline]
+    pub(crate) fn note_version(&mut self, group: GroupId, read: RecordId, seen: Timestamp) {
+        if !self.line.is_empty() && self.busy.get(group).is_none_or(|busy| seen > busy.known) {
+            self.line.note_news(read);
+        }
     }
 
     /// Drops the record of buffered replies at a group. Returns the reads of its queue.
@@ -276,13 +329,13 @@ impl Connection {
         self.busy.get(group).is_none_or(|busy| busy.allows(ordering))
     }
 
-    /// Records the start of the strong write with this number: `begin`, `wrote` and, if
-    /// `is_record`, `note_record`. Returns the series.
-    pub(crate) fn begin_write(&mut self, group: GroupId, number: u64, is_record: bool) -> &mut Series {
+    /// Records the start of the strong write with this number: `begin` and `wrote`. Returns the
+    /// series.
+    pub(crate) fn begin_write(&mut self, group: GroupId, number: u64) -> &mut Series {
+        self.line.begin_write();
         let busy = self.activity_at(group);
         busy.writes += 1;
         busy.last_write = number;
-        busy.has_record |= is_record;
         &mut busy.series
     }
 
@@ -290,6 +343,9 @@ impl Connection {
     pub(crate) fn begin(&mut self, group: GroupId, ordering: OrderingClass) {
         if let OrderingClass::Sequenced(kind) = ordering {
             return self.sequenced.begin(kind);
+        }
+        if !ordering.is_read() {
+            self.line.begin_write();
         }
         let busy = self.activity_at(group);
         match ordering {
@@ -312,9 +368,13 @@ impl Connection {
         }
     }
 
-    /// Appends a linearizable read to this group's queue.
-    pub(crate) fn enqueue_read(&mut self, group: GroupId, read: LegId) {
-        self.activity_at(group).read_queue.push(read);
+    /// Appends a linearizable read to this group's queue. The shard has reached the time `known`.
+    pub(crate) fn enqueue_read(&mut self, group: GroupId, read: LegId, known: Timestamp) {
+        let busy = self.activity_at(group);
+        if busy.read_queue.is_empty() {
+            busy.known = known;
+        }
+        busy.read_queue.push(read);
     }
 
     /// Checks a reply that reflects the state at `as_of`. An early reply is recorded, and
@@ -378,7 +438,7 @@ impl Connection {
         let busy = self.activity_at(group);
         busy.remove_read(read);
         busy.reads -= 1;
-        self.begin_write(group, number, false)
+        self.begin_write(group, number)
     }
 
     /// The reads whose replies arrived out of order.
@@ -443,10 +503,10 @@ impl Connection {
             }
             if busy.writes == 0 && matches!(ordering, OrderingClass::Strong | OrderingClass::Either) {
                 (busy.series, next) = (Series::NONE, busy.take_due_reply());
-                self.scripts.end(group);
             }
             if busy.reads + busy.writes + busy.weak == 0 {
                 self.busy.remove(group);
+                self.numbered.take_if(|_| self.busy.is_empty());
             }
         }
         next
@@ -464,12 +524,10 @@ impl Connection {
         assert!(!self.session.is_too_wide(), "a connection's session does not fit in a token");
         self.sequenced.check_invariants(&recount.sequenced);
         assert_eq!(self.busy.len(), recount.busy.len(), "a connection has miscounted its busy groups");
-        for group in self.scripts.groups() {
-            assert!(
-                self.busy.iter().any(|busy| busy.group == group && busy.writes > 0),
-                "a script that has ended holds back other requests"
-            );
-        }
+        self.line.check_invariants();
+        let only_reads =
+            self.sequenced.is_empty() && self.busy.iter().all(|busy| busy.writes + busy.weak == 0);
+        assert!(self.line.is_empty() || only_reads, "a read that may be repeated has a write beside it");
         let counts = |of: &GroupActivity| (of.group, of.reads, of.ordered, of.writes, of.weak);
         for busy in self.busy.iter() {
             assert!(
@@ -500,7 +558,7 @@ mod tests {
     use proto::ops::{Read, StringRead};
 
     const HERE: GroupId = GroupId(1);
-    const CAUSAL: OrderingClass = OrderingClass::Weak(Some(Level::Causal));
+    const CAUSAL: OrderingClass = OrderingClass::CAUSAL;
 
     /// Whether each of these may start: a linearizable read, an ordered read, a strong write, a
     /// write that may step down, a causal write and an eventual write.
@@ -523,7 +581,7 @@ mod tests {
         connection.begin(HERE, ordering);
         let read = LegId { record: RecordId(1), leg: 0 };
         if ordering == OrderingClass::Read {
-            connection.enqueue_read(HERE, read);
+            connection.enqueue_read(HERE, read, Timestamp::ZERO);
         }
         let what = may_begin(&connection);
         connection.dequeue_read(HERE, read, None);
@@ -553,7 +611,7 @@ mod tests {
         let [first, second, third, fourth, fifth] = reads;
         for read in reads {
             connection.begin(HERE, OrderingClass::Read);
-            connection.enqueue_read(HERE, read);
+            connection.enqueue_read(HERE, read, Timestamp::ZERO);
         }
         for (read, as_of) in [(second, 9), (third, 5), (fourth, 6), (fifth, 7)] {
             assert_eq!(connection.reply_order(HERE, read, Timestamp(as_of)), ReplyOrder::Early);
@@ -601,12 +659,12 @@ mod tests {
         let mut connection = Connection::default();
         let reads = [1, 2].map(|id| LegId { record: RecordId(id), leg: 0 });
         connection.begin(HERE, OrderingClass::Read);
-        connection.enqueue_read(HERE, reads[0]);
+        connection.enqueue_read(HERE, reads[0], Timestamp::ZERO);
         assert_eq!(connection.reads_between_writes(HERE), [], "served without the log");
         connection.begin(HERE, OrderingClass::Strong);
         connection.wrote(HERE, 7);
         connection.begin(HERE, OrderingClass::Read);
-        connection.enqueue_read(HERE, reads[1]);
+        connection.enqueue_read(HERE, reads[1], Timestamp::ZERO);
         assert!(!may_begin(&connection)[2]);
         assert_eq!(connection.reads_between_writes(HERE), reads);
         for (read, number) in reads.into_iter().zip([8, 9]) {
@@ -626,7 +684,7 @@ mod tests {
         let read = LegId { record: RecordId(2), leg: 0 };
         connection.begin(HERE, OrderingClass::Strong);
         connection.begin(HERE, OrderingClass::Read);
-        connection.enqueue_read(HERE, read);
+        connection.enqueue_read(HERE, read, Timestamp::ZERO);
         assert_eq!(connection.reply_order(HERE, read, Timestamp(1)), ReplyOrder::Early);
         assert_eq!(connection.end(HERE, OrderingClass::Strong), Some(read));
         assert_eq!(connection.reply_order(HERE, read, Timestamp(1)), ReplyOrder::Now);

@@ -13,6 +13,7 @@
 //! Invariant: a request is either waiting or released, and in the queue of one node.
 
 use crate::life_cycle::RecordId;
+use crate::limits::MAX_HELD_REPLY_BYTES;
 use proto::ids::NodeId;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,6 +83,8 @@ pub(crate) struct Deferrals {
     queues: BTreeMap<NodeId, Queue>,
     held: BTreeMap<RecordId, usize>,
     held_bytes: usize,
+    /// The large replies that wait in the `read_line` of any connection.
+    line_bytes: usize,
 }
 
 impl Deferrals {
@@ -108,6 +111,22 @@ impl Deferrals {
         for (_, bytes) in self.held.extract_if(.., |record, _| has_ended(*record)) {
             self.held_bytes -= bytes;
         }
+    }
+
+    /// Counts a reply that waits in a line, if there is room for it. Returns whether there was.
+    pub(crate) fn enter_line(&mut self, bytes: usize) -> bool {
+        let has_room = self.line_bytes + bytes <= MAX_HELD_REPLY_BYTES;
+        self.line_bytes += if has_room { bytes } else { 0 };
+        has_room
+    }
+
+    pub(crate) fn leave_line(&mut self, bytes: usize) {
+        self.line_bytes -= bytes;
+    }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn line_bytes(&self) -> usize {
+        self.line_bytes
     }
 
     /// Adds a request that this node has deferred.

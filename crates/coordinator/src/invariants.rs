@@ -54,6 +54,8 @@ impl Coordinator {
             self.check_queue(*id, connection);
             queued -= connection.queue.len();
         }
+        let held_bytes: usize = self.connections.values().map(|it| it.line.counted_bytes()).sum();
+        assert_eq!(held_bytes, self.deferrals.line_bytes(), "the held replies are miscounted");
         assert_eq!(queued, 0, "a request that has not started is in no queue");
     }
 

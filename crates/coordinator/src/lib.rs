@@ -5,8 +5,9 @@
 //!
 //! * *Paths.* `plan` splits a command by shard. `transactions` sends what spans shards to the
 //!   sequencer; `atomic_reads`, `scanning` and `stream_reads` handle the reads that do.
-//! * *Order.* `connections`, `placed_reads`, `pipelining` and `script_order` order the requests of
-//!   a connection. `precedence` and `stepped_down` order them after this node's weak writes.
+//! * *Order.* `connections` and `placed_reads` order the requests of a connection within a shard,
+//!   and `pipelining`, `read_line`, `held_reads` and `setbacks` across shards. `precedence` and
+//!   `stepped_down` order them after this node's weak writes.
 //! * *Transports.* Strong writes go through a `write_channel`, weak writes through `tentative`, and
 //!   reads through `reads` or `bundled_reads`. `replies` handles what comes back, and `deferrals`
 //!   holds the requests whose large replies have found no room.
@@ -27,6 +28,7 @@ mod by_group;
 mod conditions;
 mod connections;
 mod deferrals;
+mod held_reads;
 #[cfg(debug_assertions)]
 mod invariants;
 mod life_cycle;
@@ -36,10 +38,11 @@ mod pipelining;
 mod placed_reads;
 pub mod plan;
 mod precedence;
+mod read_line;
 mod reads;
 mod replies;
 mod scanning;
-mod script_order;
+mod setbacks;
 mod shortcut;
 mod stepped_down;
 mod stream_reads;
@@ -49,9 +52,9 @@ mod transactions;
 mod watch;
 mod write_channel;
 
+pub use held_reads::{DirectStart, ReadTicket};
 pub use reads::ReadReply;
 pub use shortcut::Shortcut;
-pub use tasks::stop_waiting::clear_timeout;
 pub use watch::WatchUsage;
 pub use write_channel::Rejection;
 
@@ -200,6 +203,7 @@ impl Coordinator {
             registrations: Registrations::default(),
             watches: Watches::default(),
             deferrals: Deferrals::default(),
+
             watermarks: Watermarks::default(),
             heard: HeardTimes::default(),
             precedence: Precedence::new(Some(me.node()), options.node_seed, options.has_siblings),
@@ -303,6 +307,7 @@ impl Coordinator {
         for id in gone.queue.iter().chain(&gone.blocked_by).chain(&gone.wait) {
             self.end(*id);
         }
+        self.deferrals.leave_line(gone.line.counted_bytes());
         // The read queue is gone, so release its buffered replies and let their requests finish.
         self.wakeups.extend(gone.early().map(Wakeup::Read));
     }

@@ -43,3 +43,7 @@ pub(crate) const MAX_WATCH_BUFFER_BYTES: usize = 128 * 1024 * 1024;
 
 /// The chunks of one request's large values that are in flight. Further ones wait.
 pub(crate) const MAX_UPLOAD_WINDOW_CHUNKS: usize = 128;
+
+/// The large replies that one worker holds for their turn behind reads of other shards. A read
+/// whose reply would exceed this is repeated.
+pub const MAX_HELD_REPLY_BYTES: usize = 4 * 1024 * 1024;

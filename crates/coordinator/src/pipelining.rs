@@ -1,34 +1,35 @@
-//! The order of a connection's pipelined requests across shards.
+//! The order of a connection's requests across shards (`docs/internals/reads.md`, *The order of a
+//! connection*).
 //!
-//! A request for the sequencer waits until the connection's plain requests have completed, and the
-//! other way round. Requests for the sequencer follow each other without waiting, because a batch
-//! keeps their order. The exception is a program behind steps: a batch runs its programs first.
+//! A *place* is one shard, or the sequencer. A request waits until its connection has nothing in
+//! flight at another place, with these exceptions:
 //!
-//! A strong write may have to follow the connection's writes in other shards. With
-//! `Request::orders_writes` it follows all of them. Otherwise only an announcement does
-//! (`Write::announces`), and only those that are not announcements, so that a bulk load of one kind
-//! of command never waits.
+//! * An eventual request is *exempt* from waiting for other shards, and so is every request of a
+//!   connection that keeps its order only by slot.
+//! * A read need not wait for reads of its level (`read_line`).
+//! * A causal write need not wait for those that this node has numbered. It depends on their dots.
 //!
-//! A script may turn out to need the keys of other shards, so it can hold back all requests to
-//! those (`transactions::script_paths`).
+//! Requests for the sequencer follow each other without waiting, because a batch keeps their order.
+//! The exception is a program behind steps: a batch runs its programs first.
 //!
 //! Waiting costs a consensus round at each switch. So a request within one shard *joins* the
 //! sequencer's batches if that spares its pipeline the wait, and the sequencer is available. It is
 //! then *optionally sequenced*.
 
 use crate::connections::{Connection, OrderingClass};
-use crate::life_cycle::Record;
 use crate::life_cycle::table::Requests;
+use crate::life_cycle::{Record, RecordId};
 use crate::plan::Operation;
 use crate::transactions::cross_shard;
 use crate::transactions::script_paths::ScriptHash;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
-use proto::ids::GroupId;
-use proto::log::entry::EntryAction;
-use proto::ops::{KeyRead, Read, has_keys, keys_of_step, keys_of_write};
+use proto::ids::{CoordinatorId, GroupId, Incarnation};
+use proto::log::entry::{ClientRequestId, EntryAction};
+use proto::ops::{KeyRead, Read, Step, has_keys, keys_of_step, keys_of_write};
 use proto::peer::sequencer::CrossShardRequest;
-use proto::request::command::{Command, InSession};
+use proto::request::command::{Command, Request};
+use proto::request::level::Level;
 use proto::request::returned::Series;
 
 /// After this many requests in a row that joined without needing the sequencer themselves, the next
@@ -36,6 +37,18 @@ use proto::request::returned::Series;
 const MAX_OPTIONALLY_SEQUENCED: u32 = 16;
 /// The queued requests that are examined to decide whether a pipeline should use the sequencer.
 const LOOKAHEAD: usize = 16;
+
+/// Which requests may join the sequencer's batches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Joining {
+    /// The sequencer is not available.
+    None,
+    /// The cluster's protocol has no request IDs in sub-batches.
+    WithoutId,
+    /// A write that needs a request ID and has none gets one from this start of this coordinator,
+    /// with the number of its record.
+    All(CoordinatorId, Incarnation, RecordId),
+}
 
 /// How a request that may reach the sequencer is ordered with others of its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,9 +78,9 @@ pub(crate) struct SequencedActivity {
     series: Series,
     /// The requests that have joined since the last one that needed the sequencer.
     optional: u32,
-    /// The shard of the last write that has joined, and whether any of them was no announcement.
-    last_write: Option<(GroupId, bool)>,
-    /// Whether the first queued request has had to wait for writes in other shards.
+    /// The shard of the last request that has joined, if it had only one, and whether it writes.
+    last: Option<(Option<GroupId>, bool)>,
+    /// Whether the first queued request is a strong write that has had to wait for other shards.
     has_waited: bool,
 }
 
@@ -120,69 +133,87 @@ impl SequencedActivity {
     }
 }
 
+/// Whether a read or strong write of these groups may start, as far as other shards are concerned.
+/// `read_level` is that of a read which may join a line.
+#[inline]
+pub(crate) fn may_start_beside(
+    connection: &Connection,
+    mut groups: impl Iterator<Item = GroupId>,
+    read_level: Option<Level>,
+    is_exempt: bool,
+) -> bool {
+    let line = &connection.line;
+    if line.is_empty() {
+        is_exempt || !connection.is_busy_beside(groups) || line.admits(read_level)
+    } else {
+        line.admits(read_level) && !groups.any(|group| line.is_at_sibling(group))
+    }
+}
+
 /// Whether the first queued request may start now, as far as other shards and the sequencer are
-/// concerned. It may change the plan so that the request joins the batches, if it `may_join`.
+/// concerned. It may change the plan so that the request joins the batches.
 pub(super) fn may_start(
     connection: &mut Connection,
     record: &mut Record,
-    may_join: bool,
+    joining: Joining,
     keeps_waiting: bool,
     planted: Planted,
 ) -> bool {
-    let Record { body, plan: planned, .. } = &*record;
+    let planned = &record.plan;
     if let OrderingClass::Sequenced(kind) = planned.ordering {
         connection.sequenced.optional = 0;
         return !connection.has_direct_requests() && connection.sequenced.admits(kind);
     }
     if !connection.sequenced.is_empty() {
-        return planted.is(Planted::PipelineOvertakes) || may_join && join_behind_others(connection, record);
+        return planted.is(Planted::PipelineOvertakes) || join_behind_others(connection, record, joining);
     }
-    if connection.scripts.hold_back(&planned.operations) {
-        connection.sequenced.has_waited |= planned.ordering == OrderingClass::Strong;
-        return false;
+    let must_wait = !may_start_beside(connection, planned.groups(), planned.read_level, planned.is_exempt);
+    if must_wait && planned.ordering == OrderingClass::CAUSAL {
+        return connection.line.is_empty() && connection.is_numbered_beside(planned.only_group());
     }
     if planned.ordering != OrderingClass::Strong {
-        return true;
+        return !must_wait;
     }
     if connection.has_direct_requests() {
-        let follows_all = body.orders_writes;
-        let must_wait = (follows_all || announces(&planned.operations))
-            && connection.has_writes_elsewhere(&planned.operations, follows_all);
         connection.sequenced.has_waited |= must_wait;
         // A read behind each write would otherwise keep the connection from ever being quiet.
-        let waits_to_join = may_join && keeps_waiting && can_join(record);
+        let waits_to_join = keeps_waiting && can_join(record, joining);
         return !must_wait && !waits_to_join;
     }
     connection.sequenced.has_waited = false;
-    if may_join && keeps_waiting {
-        join(record);
+    if keeps_waiting {
+        join(record, joining);
     }
     true
 }
 
 /// Lets a request join behind the connection's requests at the sequencer. Returns whether it has.
-fn join_behind_others(connection: &mut Connection, record: &mut Record) -> bool {
+fn join_behind_others(connection: &mut Connection, record: &mut Record, joining: Joining) -> bool {
     let planned = &record.plan;
     let activity = &mut connection.sequenced;
     let is_write = planned.ordering == OrderingClass::Strong;
-    let is_announcement = announces(&planned.operations);
-    let group = if is_write { planned.operations.first().map(|(group, _)| *group) } else { None };
-    let would_wait = group.zip(activity.last_write).is_some_and(|(group, (last, has_record))| {
-        if record.body.orders_writes { group != last } else { is_announcement && has_record }
-    });
+    let group = planned.only_group();
+    let would_wait = !planned.is_exempt
+        && activity.last.is_some_and(|(last, was_write)| group != last && (is_write || was_write));
     let is_script = matches!(planned.operations[..], [(_, Operation::Atomic(EntryAction::Run(_)))]);
     let kind = if is_script { SequencedKind::Program } else { SequencedKind::Steps };
-    if !activity.admits(kind) || !would_wait && activity.optional >= MAX_OPTIONALLY_SEQUENCED || !join(record)
-    {
+    let is_worthwhile = would_wait || activity.optional < MAX_OPTIONALLY_SEQUENCED;
+    if !(activity.admits(kind) && is_worthwhile && join(record, joining)) {
         return false;
     }
     activity.optional = if would_wait { 0 } else { activity.optional + 1 };
-    activity.last_write = group.map(|group| (group, !is_announcement)).or(activity.last_write);
+    activity.last = Some((group, is_write));
     true
 }
 
+/// Whether a request needs an ID in a batch. The version of a key is known only from a reply that
+/// is stored under one.
+fn needs_id(body: &Request) -> bool {
+    body.client.is_some() || body.wants_token && !body.ignores_version
+}
+
 /// Whether a batch can run this request.
-fn can_join(Record { body, retry, plan: planned, .. }: &Record) -> bool {
+fn can_join(Record { body, retry, plan: planned, .. }: &Record, joining: Joining) -> bool {
     let names_its_keys = |(_, operation): &(GroupId, Operation)| match operation {
         // A batch runs on copies, which have neither final versions nor a conflict log.
         Operation::Read(Read::Key(
@@ -196,11 +227,16 @@ fn can_join(Record { body, retry, plan: planned, .. }: &Record) -> bool {
         // A script of a numbered database may list its keys, for which a batch locks all shards.
         Operation::Atomic(_) => matches!(planned.scripts, Some(ScriptHash::Main(_))),
     };
-    // A batch does not report the version of a key, and has no table of request IDs.
-    let wants_version = body.wants_token && !body.ignores_version;
-    let is_plain = !wants_version && body.client.is_none() && body.session == InSession::Connection;
-    is_plain
-        && !retry.is_overtaken
+    let can_reply = if needs_id(body) {
+        // Only the shard can answer an ID that it may have seen, so a batch returns such a write.
+        // A large reply may not stay stored until its version is read.
+        matches!(joining, Joining::All(..))
+            && !retry.was_refused
+            && matches!(&planned.operations[..], [(_, Operation::Write(write))] if write.has_small_reply())
+    } else {
+        joining != Joining::None
+    };
+    can_reply
         && matches!(planned.ordering, OrderingClass::Strong | OrderingClass::Read)
         && !matches!(body.command, Command::Blocking(_) | Command::Across(_))
         && !planned.operations.is_empty()
@@ -208,13 +244,28 @@ fn can_join(Record { body, retry, plan: planned, .. }: &Record) -> bool {
 }
 
 /// Changes a plan so that the request goes to the sequencer, if it can. Returns whether it does.
-fn join(record: &mut Record) -> bool {
-    if !can_join(record) {
+fn join(record: &mut Record, joining: Joining) -> bool {
+    if !can_join(record, joining) {
         return false;
     }
     let Record { body, plan: planned, .. } = record;
     let direct = (std::mem::take(&mut planned.gather), std::mem::take(&mut planned.operations));
-    let plan = cross_shard::of_plan(&body.command, direct).expect("the operations name their keys");
+    let mut plan = cross_shard::of_plan(&body.command, direct).expect("the operations name their keys");
+    if needs_id(body)
+        && let Joining::All(me, incarnation, RecordId(number)) = joining
+        && let [(_, Operation::Atomic(EntryAction::Sequence { request, .. }))] = &mut plan.1[..]
+        && let CrossShardRequest::Steps { steps, .. } = &mut **request
+        && let [(group, Step::Write(write))] = &steps[..]
+    {
+        reached(Mark::RequestIdJoinsBatch);
+        let group = *group;
+        let own_id = || ClientRequestId::new(format!("worker {} start {incarnation}", me.0), number);
+        let id = body.client.clone().unwrap_or_else(own_id);
+        let key = keys_of_write(write).and_then(|keys| keys.first().copied().cloned()).unwrap_or_default();
+        planned.version_read =
+            Some(Box::new((group, Read::Key(KeyRead::RepliedVersion { key, id: id.clone() }))));
+        steps.push((group, Step::RequestId(id)));
+    }
     planned.send_to_sequencer(plan);
     planned.is_optionally_sequenced = true;
     reached(Mark::RequestJoinsBatch);
@@ -223,24 +274,9 @@ fn join(record: &mut Record) -> bool {
 
 /// Whether the first queued request has had to wait, and those behind it would have to wait too.
 pub(super) fn keeps_waiting(connection: &Connection, requests: &Requests) -> bool {
-    let follows_others = |queued: &&Record| match &queued.body.command {
-        Command::Write { write, .. } => queued.body.orders_writes || write.announces(),
-        Command::Read { .. } => false,
-        _ => queued.body.orders_writes,
-    };
     let next = connection.queue.iter().skip(1).take(LOOKAHEAD).filter_map(|id| requests.peek(*id));
-    connection.sequenced.has_waited && next.filter(follows_others).count() >= 2
-}
-
-/// Whether a plan contains a write that announces data.
-pub(super) fn announces(operations: &[(GroupId, Operation)]) -> bool {
-    operations.iter().any(|(_, operation)| match operation {
-        Operation::Write(write) => write.announces(),
-        Operation::Atomic(EntryAction::Atomic(transaction)) => {
-            transaction.writes().any(|write| write.announces())
-        }
-        Operation::Read(_) | Operation::Atomic(_) => false,
-    })
+    let writes = next.filter(|queued| queued.body.may_write_strongly() && !queued.body.is_ordered_by_slot);
+    connection.sequenced.has_waited && writes.count() >= 2
 }
 
 #[cfg(debug_assertions)]

@@ -184,7 +184,7 @@ pub fn plan(
             let operation = match across.step.clone().seeded(seed) {
                 Step::Read(read) => Operation::Read(read),
                 Step::Write(write) => Operation::Write(write),
-                Step::Publish(_) => Operation::Atomic(EntryAction::Nothing),
+                Step::Publish(_) | Step::RequestId(_) => Operation::Atomic(EntryAction::Nothing),
             };
             (Gather::Single, groups.into_iter().map(|group| (group, operation.clone())).collect())
         }
@@ -194,7 +194,7 @@ pub fn plan(
                 let operation = match step {
                     Step::Write(write) => Operation::Write(write.clone()),
                     Step::Read(read) => Operation::Read(read.clone()),
-                    Step::Publish(_) => Operation::Atomic(EntryAction::Nothing),
+                    Step::Publish(_) | Step::RequestId(_) => Operation::Atomic(EntryAction::Nothing),
                 };
                 (group_of(*slot), operation)
             };

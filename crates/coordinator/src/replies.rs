@@ -1,5 +1,5 @@
 //! Turns the replies and rejections of the shards into the outcomes of legs, and records what
-//! those legs have observed. It also accounts for the reads that the core serves directly.
+//! those legs have observed.
 //!
 //! Replies to the linearizable reads of one connection and shard are accepted in request order.
 //! They can arrive out of order when a read is lost and resent, or waits longer at the leader.
@@ -144,6 +144,7 @@ impl Coordinator {
                     observed.commits = groups.into_iter().map(|group| (group, at)).collect();
                     observed.batched_keys = keys;
                 }
+                self.send_version_read(waiter.record);
             }
             Some(at) => {
                 self.known_times.note(group, at);
@@ -281,6 +282,12 @@ impl Coordinator {
                 }
             }
         }
+        if is_ordered
+            && let Some(connection) = self.connections.get_mut(&record.connection)
+            && !self.planted.is(Planted::NewsIgnored)
+        {
+            connection.note_version(leg.group, id.record, answered.observed.hlc);
+        }
         if let Some(read) = atomic_read {
             read.shown(id.leg, answered.observed.hlc);
         }
@@ -333,37 +340,6 @@ impl Coordinator {
                 && self.precedence.may_delay(group, || keys_of_read(read))
     }
 
-    /// The session time of a connection, if a read of this group can start without waiting.
-    pub fn time_if_free(&self, id: ConnectionId, group: GroupId) -> Option<Timestamp> {
-        match self.connections.get(&id) {
-            _ if self.conditions.awaits_protocol() => None,
-            None => Some(Timestamp::ZERO),
-            Some(known) => known.is_free_at(group).then_some(known.session.hlc),
-        }
-    }
-
-    /// Records a read that the core served directly, and that has advanced its session to `time`.
-    /// Returns the token if the client requested one. It also covers the requests that have
-    /// completed while the read was at another worker.
-    pub fn record_direct_read(
-        &mut self,
-        id: ConnectionId,
-        time: Timestamp,
-        lookups: Lookups,
-        wants_token: bool,
-    ) -> Option<String> {
-        self.stats.lookups.join(lookups);
-        if time > Timestamp::ZERO {
-            self.connections.entry(id).or_default().session.see(time);
-        }
-        wants_token.then(|| {
-            let mut session =
-                self.connections.get(&id).map(|known| known.session.clone()).unwrap_or_default();
-            self.watermarks.fold_session_until(&mut session, self.fold_limit());
-            self.key.seal(&session)
-        })
-    }
-
     /// The time of a connection's session.
     pub fn session_time(&self, id: ConnectionId) -> Timestamp {
         self.connections.get(&id).map_or(Timestamp::ZERO, |known| known.session.hlc)
@@ -392,6 +368,19 @@ impl Coordinator {
     pub fn note_stepped_down(&mut self, group: GroupId, dot: Dot) {
         if !self.watermarks.cover(&[dot].into_iter().collect()) {
             self.stepped_down.note(group, dot);
+        }
+    }
+
+    /// Lets the next causal write of a connection depend on this one, which the local replica has
+    /// numbered. `session` is the writer's session after it.
+    pub fn causal_write_numbered(&mut self, id: u64, session: &Session) {
+        let Some(leg) = self.tentative.waiter_of(id) else { return };
+        let Some(record) = self.requests.peek(leg.record) else { return };
+        if record.plan.ordering == OrderingClass::CAUSAL
+            && let Some(connection) = self.connections.get_mut(&record.connection)
+        {
+            connection.note_numbered(record.attempt.legs[leg.leg].group, id, session);
+            self.wakeups.push_back(Wakeup::Queue(record.connection));
         }
     }
 

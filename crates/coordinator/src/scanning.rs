@@ -8,12 +8,9 @@
 //! The call also ends at a shard that has not examined all its keys. Such a shard reports at least
 //! the requested number of keys, which completes the count.
 
-use crate::Coordinator;
-use crate::connections::OrderingClass;
-use crate::life_cycle::RecordId;
-use crate::life_cycle::attempt::{LegId, LegOperation};
+use crate::life_cycle::Record;
+use crate::life_cycle::attempt::LegOperation;
 use crate::plan::Gather;
-use instruments::impossible;
 use proto::ops::{KeyRead, Read};
 use proto::request::outcome::Outcome;
 use proto::values::reply::Reply;
@@ -22,37 +19,25 @@ use proto::values::reply::Reply;
 /// many keys, most of their replies are wasted.
 const GROWTH: usize = 4;
 
-impl Coordinator {
-    /// Called when all sent legs of a request have completed. Sends more legs if the request is a
-    /// scan that has examined too few keys. Returns whether it did.
-    pub(crate) fn continue_scan(&mut self, id: RecordId) -> bool {
-        let Some(record) = self.requests.get_mut(id) else { return impossible() };
-        let Gather::Scan { count } = record.plan.gather else { return false };
-        let asked = record.attempt.legs.len();
-        let looked: Option<usize> =
-            record.attempt.legs.iter().map(|leg| leg.outcome.as_ref().and_then(looked_at)).sum();
-        let missing = looked.map_or(0, |looked| (count as usize).saturating_sub(looked));
-        let next = shards_to_ask(missing, looked.unwrap_or(0), asked).min(record.attempt.later.len());
-        if next > 0 {
-            record.attempt.legs.extend(record.attempt.later.drain(..next));
-            for leg in &mut record.attempt.legs[asked..] {
-                if let LegOperation::Read { read: Read::Key(KeyRead::Scan { count, .. }), .. } = &mut leg.what
-                {
-                    *count = u32::try_from(missing).unwrap_or(u32::MAX);
-                }
-            }
-            self.send_reads(id, asked..usize::MAX);
-            return true;
-        }
-        if record.plan.ordering == OrderingClass::Read {
-            let connection = record.connection;
-            let unasked: Vec<_> = record.attempt.later.iter().map(|leg| leg.group).collect();
-            for (at, group) in unasked.into_iter().enumerate() {
-                self.advance_read_queue(connection, group, LegId { record: id, leg: asked + at }, None);
-            }
-        }
-        false
+/// Called when all sent legs of a request have completed. Adds legs if the request is a scan that
+/// has examined too few keys. Returns whether it did.
+pub(crate) fn add_legs(record: &mut Record) -> bool {
+    let Gather::Scan { count } = record.plan.gather else { return false };
+    let asked = record.attempt.legs.len();
+    let looked: Option<usize> =
+        record.attempt.legs.iter().map(|leg| leg.outcome.as_ref().and_then(looked_at)).sum();
+    let missing = looked.map_or(0, |looked| (count as usize).saturating_sub(looked));
+    let next = shards_to_ask(missing, looked.unwrap_or(0), asked).min(record.attempt.later.len());
+    if next == 0 {
+        return false;
     }
+    record.attempt.legs.extend(record.attempt.later.drain(..next));
+    for leg in &mut record.attempt.legs[asked..] {
+        if let LegOperation::Read { read: Read::Key(KeyRead::Scan { count, .. }), .. } = &mut leg.what {
+            *count = u32::try_from(missing).unwrap_or(u32::MAX);
+        }
+    }
+    true
 }
 
 /// Estimates how many more shards hold the missing keys.

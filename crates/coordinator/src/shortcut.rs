@@ -40,8 +40,8 @@ impl Shortcut {
             acks,
             client,
             shards,
-            // The short path keeps this order itself, and the others only read.
-            orders_writes: _,
+            // Each path keeps the order of the connection itself.
+            is_ordered_by_slot: _,
             // It matters only for the order of cross-shard requests.
             ignores_version: _,
             // It selects the error that the frontend or a blocking command reports.

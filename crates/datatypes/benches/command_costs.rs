@@ -100,7 +100,7 @@ fn run(state: &mut ShardState, line: &str) {
             black_box(growth::allocation(state, write));
             apply(state, NOW, write).reply
         }
-        Step::Publish(_) => panic!("{line} touches no value"),
+        Step::Publish(_) | Step::RequestId(_) => panic!("{line} touches no value"),
     };
     assert!(!reply.is_error(), "{line}: {reply:?}");
 }

@@ -86,7 +86,7 @@ fn bound(step: &Step) -> Bound {
     match step {
         Step::Read(read) => bound_of_read(read),
         Step::Write(write) => bound_of_write(write),
-        Step::Publish(_) => Bound::Arguments,
+        Step::Publish(_) | Step::RequestId(_) => Bound::Arguments,
     }
 }
 

@@ -22,7 +22,7 @@ pub fn of_steps(state: &ShardState, steps: &[Step]) -> usize {
         bytes += match step {
             Step::Read(read) => of_read(state, read),
             Step::Write(write) => of_write(state, write),
-            Step::Publish(_) => 0,
+            Step::Publish(_) | Step::RequestId(_) => 0,
         };
     }
     bytes

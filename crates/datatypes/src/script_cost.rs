@@ -90,7 +90,7 @@ pub fn estimate(state: &ShardState, step: &Step) -> Cost {
             let cost = price(state, &write_task(write), Some(write));
             Cost { units: cost.units.saturating_add(WRITE_UNITS), ..cost }
         }
-        Step::Publish(_) => Cost::of(WRITE_UNITS),
+        Step::Publish(_) | Step::RequestId(_) => Cost::of(WRITE_UNITS),
     }
 }
 

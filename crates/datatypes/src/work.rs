@@ -268,7 +268,7 @@ fn step_task(step: &Step) -> Task<'_> {
     match step {
         Step::Read(read) => read_task(read),
         Step::Write(write) => write_task(write),
-        Step::Publish(_) => Task::Bounded,
+        Step::Publish(_) | Step::RequestId(_) => Task::Bounded,
     }
 }
 

@@ -101,6 +101,8 @@ marks! {
     ReadTakenBack: "a read was queued again with the write before it",
     ProposalDeferred: "a sub-batch or a tentative write waited beside a leader's queue",
     RequestJoinsBatch: "a request within one shard went through the sequencer to keep its pipeline's order",
+    RequestIdJoinsBatch: "such a request had a request ID",
+    RepeatedIdLeavesBatch: "a batch returned a write whose request ID its shard may have seen",
     BundledReadCompletes: "a read of several shards completed with one bundle for each leader",
     ReadUnbundled: "a bundled read got a full record",
     BundleLegWaits: "a leg of a bundle could not be served at once",
@@ -119,7 +121,8 @@ marks! {
     BurstWaitsForReplicas: "a burst of sequential reads waited in its input buffer",
     ForwardedReadAnsweredDirectly: "a leader served a forwarded read on the fast path",
     SiblingReadSentBack: "another worker declined a read",
-    RequestBehindSiblingRead: "a request waited for reads at another worker",
+    HeldReadRepeated: "a read was repeated, because it may have overtaken one of another shard",
+    CausalWriteFollowsNumber: "a causal write depended on one of its connection that was still in flight",
     WatermarkCompleted: "a node completed the watermark of another origin",
     // forwarded writes
     WriteAtFollower: "a write was forwarded to a replica that did not lead",

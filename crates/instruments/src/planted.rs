@@ -250,6 +250,24 @@ planted! {
     WatchedNotLocked,
     /// A command starts while an earlier transaction on its connection is in flight.
     PipelineOvertakes,
+    /// A write starts while an earlier request of its connection is in flight at another shard.
+    PassesOtherShard,
+    /// A linearizable read that shows a new version does not have the reads behind it repeated.
+    NewsIgnored,
+    /// A held read is accepted although an earlier one has shown a later time.
+    HeldReadNeverTooOld,
+    /// A held read is accepted although an earlier one has shown a tentative write.
+    GainedDotIgnored,
+    /// A direct read is answered while earlier requests are in flight at other shards.
+    DirectReadPassesRead,
+    /// A shard does not check the request IDs of a sub-batch.
+    BatchedIdUnchecked,
+    /// A shard does not store them.
+    BatchedIdNotStored,
+    /// A batch has a write with a request ID, and a later write of its key.
+    BatchedWritesShareVersion,
+    /// A causal write does not depend on the one that is in flight before it at another shard.
+    NumberedDotForgotten,
     /// A snapshot lacks prepared sub-batches and commits.
     LocksNotInSnapshot,
     /// The entry that commits a batch does not record the replies in the dedup table.

@@ -27,6 +27,7 @@ pub struct Routing {
     /// For each shard, [`Routing::committed_copies`].
     committed_copies: Vec<usize>,
     protocol: u8,
+    orders_pipelines_by_slot: bool,
     leaders: Vec<Option<(Term, NodeId)>>,
 }
 
@@ -53,6 +54,7 @@ impl Routing {
             metadata_replicas: state.metadata_replicas(),
             committed_copies: committed_copies(state),
             protocol: state.protocol(),
+            orders_pipelines_by_slot: orders_pipelines_by_slot(state),
             leaders: Vec::new(),
         }
     }
@@ -67,6 +69,7 @@ impl Routing {
         self.metadata_replicas = state.metadata_replicas();
         self.committed_copies = committed_copies(state);
         self.protocol = state.protocol();
+        self.orders_pipelines_by_slot = orders_pipelines_by_slot(state);
         for leader in &mut self.leaders {
             leader.take_if(|(_, node)| !state.members.contains_key(node));
         }
@@ -81,6 +84,11 @@ impl Routing {
     /// still start on the data, so a node stores nothing new on its own initiative.
     pub fn awaits_protocol(&self) -> bool {
         self.protocol < Versions::OURS.oldest
+    }
+
+    /// Whether the setting `cluster-pipeline-order` is `slot`. Every request asks for it.
+    pub fn orders_pipelines_by_slot(&self) -> bool {
+        self.orders_pipelines_by_slot
     }
 
     /// The shard map in use.
@@ -195,6 +203,10 @@ impl Routing {
         }
         ranges
     }
+}
+
+fn orders_pipelines_by_slot(state: &MetadataState) -> bool {
+    state.settings.get(crate::state::PIPELINE_ORDER_SETTING).is_some_and(|value| value == "slot")
 }
 
 fn committed_copies(state: &MetadataState) -> Vec<usize> {

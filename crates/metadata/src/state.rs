@@ -38,6 +38,8 @@ const REGIONS_VERSION: u8 = 4;
 
 /// The setting with the version of the protocol that the cluster uses.
 pub const PROTOCOL_SETTING: &str = "protocol";
+/// The setting that is `slot` if the commands of cluster clients keep their order only by slot.
+pub const PIPELINE_ORDER_SETTING: &str = "cluster-pipeline-order";
 
 /// A node of the cluster, as it last started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,8 +1,8 @@
 //! Runs one stage of the request path repeatedly, so that its instructions can be counted:
 //! `hot_paths [PIECE TIMES]`. `tests/instructions` checks the counts against a budget.
 //!
-//! A piece in capitals is a command. `*16` after it sends pipelines of 16, and a further `/2` stops
-//! the third node.
+//! A piece in capitals is a command. `*16` after it sends pipelines of 16 that are ordered by slot,
+//! and `*16-ordered` such with the full order. A further `/2` stops the third node.
 
 #[path = "../../scenarios/tests/cluster/mod.rs"]
 mod cluster;
@@ -167,8 +167,13 @@ fn main() {
                 cluster.pass(3_000);
             }
             let command = command.trim_end_matches("/2");
+            let is_ordered_by_slot = command.ends_with("*16");
+            let command = command.trim_end_matches("-ordered");
             let (name, depth) = command.strip_suffix("*16").map_or((command, 1), |name| (name, 16));
-            let requests = requests(name, &value, times);
+            let mut requests = requests(name, &value, times);
+            for request in &mut requests {
+                request.is_ordered_by_slot = is_ordered_by_slot;
+            }
             measured(|| serve(&mut cluster, &requests, times, depth));
         }
     }

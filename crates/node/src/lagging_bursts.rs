@@ -48,7 +48,7 @@ impl Lag {
             let mut replicas = ctx.facts.routing.replicas(id).iter();
             leader.is_some_and(|leader| leader.0 != 0 && is_prompt(leader.node()))
                 && replicas.all(|node| outbox.round_trips().minimum(*node) <= MAX_ROUND_TRIP)
-                && ctx.coordinator.time_if_free(connection, id).is_some()
+                && ctx.coordinator.direct_start(connection, id, Level::Sequential, true, false).is_some()
         };
         if groups.is_empty()
             || ctx.coordinator.uses_cut(connection, Level::Sequential)

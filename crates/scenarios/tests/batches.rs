@@ -261,13 +261,13 @@ fn mset_and_del_are_atomic_for_readers_even_if_the_keys_never_rest() {
 
 /// Sends a pipeline while the shard of `slow` commits nothing. Returns which of the keys exist at
 /// that time, after checking that all writes succeed in the end.
-fn visible_early(lines: &[&str], orders_writes: bool, slow: &str, keys: &[&str]) -> Vec<i64> {
+fn visible_early(lines: &[&str], is_ordered_by_slot: bool, slow: &str, keys: &[&str]) -> Vec<i64> {
     let mut cluster = Cluster::new(3, 4).upgraded();
     let lost = cluster.group_of(slow);
     lose_quorum(&mut cluster, lost);
     let sent: Vec<u64> = lines
         .iter()
-        .map(|line| cluster.send_request(1, Request { orders_writes, ..request(line) }))
+        .map(|line| cluster.send_request(1, Request { is_ordered_by_slot, ..request(line) }))
         .collect();
     cluster.pass(100);
     let visible =
@@ -280,27 +280,20 @@ fn visible_early(lines: &[&str], orders_writes: bool, slow: &str, keys: &[&str])
 }
 
 #[test]
-fn an_announcement_waits_for_the_record_and_other_writes_do_not() {
-    for announcement in ["RPUSH c 1", "XADD c * f 1", "ZADD c 1 m"] {
-        assert_eq!(visible_early(&["SET a 1", "SET d 1", announcement], false, "a", &["d", "c"]), [1, 0]);
-    }
-    assert_eq!(visible_early(&["RPUSH a 1", "RPUSH c 1"], false, "a", &["c"]), [1]);
-    let pairs = ["SET d 1", "RPUSH c 1", "SET a 1", "RPUSH b 1", "SET d 2", "RPUSH c 2"];
-    assert_eq!(visible_early(&pairs, false, "a", &["d", "b"]), [1, 0]);
+fn a_connection_that_is_ordered_by_slot_does_not_wait_for_other_shards() {
+    assert_eq!(visible_early(&["SET a 1", "SET d 1", "RPUSH c 1"], true, "a", &["d", "c"]), [1, 1]);
 }
 
 #[test]
 fn ordered_writes_never_overtake_and_a_long_pipeline_takes_few_rounds() {
-    assert_eq!(visible_early(&["SET a 1", "SET c 1"], true, "a", &["c"]), [0]);
+    assert_eq!(visible_early(&["SET a 1", "SET c 1"], false, "a", &["c"]), [0]);
     assert_eq!(
-        visible_early(&["SET d 1", "SET a 1", "SET b 1", "SET c 1"], true, "a", &["d", "b", "c"]),
+        visible_early(&["SET d 1", "SET a 1", "SET b 1", "SET c 1"], false, "a", &["d", "b", "c"]),
         [1, 0, 0]
     );
     let mut cluster = Cluster::new(3, 16).upgraded();
     let lines = (0..500).flat_map(|key| [format!("INCR k{}", key % 50), format!("GET k{}", key % 50)]);
-    let sent: Vec<u64> = lines
-        .map(|line| cluster.send_request(1, Request { orders_writes: true, ..request(&line) }))
-        .collect();
+    let sent: Vec<u64> = lines.map(|line| cluster.send_request(1, request(&line))).collect();
     cluster.pass(100);
     for (index, request) in (0..).zip(sent) {
         let Some(Outcome::Done { reply, .. }) = cluster.answers.get(&(1, request)) else {

@@ -116,7 +116,7 @@ impl Run {
             body.ladder = Ladder::parse(ladder.as_bytes()).expect(ladder);
         }
         body.wants_token = self.below(5) == 0;
-        body.orders_writes = connection.0 == 1;
+        body.is_ordered_by_slot = connection.0 != 1;
         match self.below(24) {
             0 => body.deadline_ms = Some(0),
             1 => body.deadline_ms = Some(50),
@@ -441,7 +441,7 @@ fn compare_two_workers(stable_reads: &str) {
         assert_eq!(fast, general);
     }
     assert_eq!(fast_state, general_state);
-    for mark in [Mark::ReadAnsweredDirectly, Mark::SiblingReadSentBack, Mark::RequestBehindSiblingRead] {
+    for mark in [Mark::ReadAnsweredDirectly, Mark::SiblingReadSentBack, Mark::HeldReadRepeated] {
         assert!(taken[mark as usize] >= 16, "{}: {} times", mark.text(), taken[mark as usize]);
         assert_eq!(not_taken[mark as usize], 0, "{}", mark.text());
     }

@@ -61,10 +61,35 @@ fn transactions_on_lost_shards_delay_no_bystander() {
 #[test]
 fn an_ordered_pipeline_does_not_need_the_home_shard() {
     let (mut cluster, at, healthy, _) = without_two_nodes(false);
-    let set = |key: &String| Request { orders_writes: true, ..request(&format!("SET {key} 1")) };
+    let set = |key: &String| request(&format!("SET {key} 1"));
     let sent: Vec<u64> = healthy.iter().take(8).map(|key| cluster.send_request(at, set(key))).collect();
     assert_eq!(sent.len(), 8);
     for request in sent {
         cluster.reply_to(at, request);
     }
+}
+
+#[test]
+fn a_pipeline_loses_only_its_requests_for_lost_shards_and_waits_for_them_once() {
+    for (keeps_home, command) in [(true, "INCR"), (false, "INCR"), (true, "GET")] {
+        let (mut cluster, at, healthy, lost) = without_two_nodes(keeps_home);
+        let keys =
+            lost.iter().cycle().zip(healthy.iter().cycle()).flat_map(|(lost, healthy)| [lost, healthy]);
+        let sent: Vec<u64> =
+            keys.take(40).map(|key| cluster.send_request(at, request(&format!("{command} {key}")))).collect();
+        cluster.pass(7_000);
+        for (nth, request) in sent.into_iter().enumerate() {
+            let outcome = cluster.answers.get(&(at, request));
+            let has_succeeded = outcome.map(|it| matches!(it, Outcome::Done { .. }));
+            assert_eq!(has_succeeded, Some(nth % 2 == 1), "{keeps_home} {command} {nth}: {outcome:?}");
+        }
+    }
+}
+
+#[test]
+fn a_cross_shard_request_loses_no_time_behind_one_for_a_lost_shard() {
+    let (mut cluster, at, healthy, lost) = without_two_nodes(true);
+    let lines = [format!("SET {} 1", lost[0]), format!("MSET {} 1 {} 1", healthy[1], healthy[2])];
+    let [_, second] = lines.map(|line| cluster.send_request(at, request(&line)));
+    std::assert_matches!(cluster.outcome_of(at, second, "MSET"), Outcome::Done { .. });
 }

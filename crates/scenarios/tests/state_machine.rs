@@ -70,7 +70,7 @@ impl StateMachine {
             DataCommand::Across(across) => match across.step {
                 Step::Read(read) => self.read(&read),
                 Step::Write(write) => self.write(&write),
-                Step::Publish(_) => "no operation of a shard's state".to_owned(),
+                Step::Publish(_) | Step::RequestId(_) => "no operation of a shard's state".to_owned(),
             },
             DataCommand::MGet { keys } => self.read(&Read::String(proto::ops::StringRead::MGet { keys })),
             DataCommand::MSet { pairs } => {

@@ -1,11 +1,14 @@
 //! The memory limit of a small node among larger ones, under writes that arrive all at once.
 
 use crate::cluster::Cluster;
+use crate::cluster::lines::words;
 use metadata::state::Change;
 use node::Core;
-use proto::ids::NodeId;
+use proto::commands::parse_request;
+use proto::ids::{ConnectionId, NodeId};
 use proto::peer::eviction::POLICY;
 use proto::peer::{ConsensusKind, Message};
+use proto::request::command::Request;
 use proto::request::error::{ErrorKind, Failure};
 use proto::request::outcome::Outcome;
 use proto::values::reply::Reply;
@@ -39,8 +42,14 @@ fn small_bytes(cluster: &Cluster) -> u64 {
 
 /// Writes 4 kB to each key. Returns the failures, and the most data that node 3 had meanwhile.
 fn flood(cluster: &mut Cluster, command: &str, keys: Range<usize>) -> (Vec<Failure>, u64) {
-    let sent: Vec<_> =
-        keys.map(|key| (0, cluster.send(0, &format!("{command} key:{key} <4000B>")))).collect();
+    // Each half is a pipeline. One joins the batches, and one goes to all shards at once.
+    let send = |key: usize| {
+        let body =
+            parse_request(&words(&format!("{command} key:{key} <4000B>"))).expect("it is valid").request;
+        let body = Request { is_ordered_by_slot: key.is_multiple_of(2), ..body };
+        (0, cluster.send_by(0, ConnectionId(10 + key as u64 % 2), body))
+    };
+    let sent: Vec<_> = keys.map(send).collect();
     let mut peak_bytes = 0;
     cluster.until("all writes have replies", |cluster| {
         peak_bytes = peak_bytes.max(small_bytes(cluster));

@@ -54,6 +54,6 @@ fn has_small_reply(request: &CrossShardRequest) -> bool {
     steps.iter().all(|(_, step)| match step {
         Step::Read(read) => read.has_small_reply(),
         Step::Write(write) => write.has_small_reply(),
-        Step::Publish(_) => true,
+        Step::Publish(_) | Step::RequestId(_) => true,
     })
 }

@@ -15,8 +15,9 @@
 //!    `cache` keeps copies for later batches.
 //! 3. `sub_batches` sends each shard its sub-batch, which locks its keys. `fractions` limits what
 //!    it may cost.
-//! 4. `votes` checks the copies and the `watches`. If one has changed, the batch runs again and
-//!    keeps its locks. Otherwise `sub_batches` sends the large values that move between shards.
+//! 4. `votes` checks the copies, the `watches` and the `request_ids`. If one has changed, the batch
+//!    runs again and keeps its locks. Otherwise `sub_batches` sends the large values that move
+//!    between shards.
 //! 5. `commit` builds the entry that commits the batch, and then sends the replies and outcomes.
 //!
 //! The sequencer stores nothing. Its successor gets the requests again from the coordinators, and
@@ -40,6 +41,7 @@ pub mod limits;
 mod loader;
 mod programs;
 mod queue;
+mod request_ids;
 mod shipping;
 mod slow_batches;
 mod sub_batches;
@@ -56,6 +58,7 @@ use group::leader::Acceptance;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use large_replies::LargeReplies;
+use limits::{BATCHES_PER_LIMIT, MAX_BATCH_BYTES};
 use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
 use proto::ids::{GroupId, Term};
@@ -76,6 +79,7 @@ use watches::ContendedKeys;
 use worker::config::Config;
 use worker::event::Event;
 use worker::levels::Watermarks;
+use worker::memory::Memory;
 use worker::network::Outbox;
 use worker::notifications::SubscriberCounts;
 use worker::siblings::{Layout, ShardCopy};
@@ -110,6 +114,8 @@ pub struct SequencerContext<'a> {
     pub subscribers: &'a SubscriberCounts,
     /// How far the tentative writes of each origin are resolved.
     pub watermarks: &'a Watermarks,
+    /// The memory limits of this node and the others.
+    pub memory: &'a Memory,
     /// Whether cluster time is established.
     pub knows_time: bool,
     /// How far it is ahead of Unix time.
@@ -126,6 +132,14 @@ impl SequencerContext<'_> {
     /// This worker's replica of a shard.
     fn replica(&self, group: GroupId) -> Option<&ShardMachine> {
         self.groups.get(&group)?.shard()
+    }
+
+    /// The size of a batch. A shard admits all of its sub-batch or nothing, so that must fit into
+    /// the margin of every node's memory limit.
+    fn batch_bytes(&self) -> usize {
+        let others = self.routing.members().keys().filter_map(|node| self.memory.nodes().limit_of(*node));
+        let smallest = others.map(|it| it.limit_bytes).chain(self.memory.limit_bytes()).min();
+        smallest.map_or(MAX_BATCH_BYTES, |bytes| MAX_BATCH_BYTES.min((bytes / BATCHES_PER_LIMIT) as usize))
     }
 
     /// Lets all nodes excuse the present time, as for a slow command.
@@ -248,10 +262,16 @@ impl Sequencer {
         let time = ctx.clock.next(ctx.now.wall_ms);
         self.newest = BatchId { time: time.max(after.next()), node: ctx.outbox.me() };
         self.availability.refresh(ctx);
-        let requests = self.queue.take_batch(ctx.now.mono, ctx.outbox.excused(), |queued| {
-            screen(queued, &self.contended, &self.availability, ctx);
-            self.large_replies.screen(queued, ctx.outbox, ctx.now.mono);
-        });
+        let requests = self.queue.take_batch(
+            ctx.now.mono,
+            ctx.outbox.excused(),
+            ctx.batch_bytes(),
+            ctx.config.planted,
+            |queued| {
+                screen(queued, &self.contended, &self.availability, ctx);
+                self.large_replies.screen(queued, ctx.outbox, ctx.now.mono);
+            },
+        );
         self.batch = Some(Box::new(Batch::new(self.newest, time, requests, &self.cache, ctx)));
         true
     }

@@ -15,6 +15,9 @@ pub(crate) const MAX_CHARGED_KEYS: usize = 1_024;
 pub(crate) const MAX_CONTENDED_KEYS: usize = 1_024;
 /// Bytes of requests, or of the writes of scripts, after which a batch takes no further request.
 pub(crate) const MAX_BATCH_BYTES: usize = 4 * 1024 * 1024;
+/// A batch takes no further request beyond this fraction of the smallest memory limit either. That
+/// is half of the margin by which a node may exceed its limit.
+pub(crate) const BATCHES_PER_LIMIT: u64 = 32;
 /// Work units of scripts after which a batch takes no further request: a few milliseconds.
 pub const MAX_BATCH_SCRIPT_UNITS: u64 = 1_000_000;
 /// Requests that wait at the sequencer. Coordinators keep further ones and send them again.

@@ -7,6 +7,7 @@
 //! would split into two groups that wait for each other's batches.
 
 use crate::limits::{MAX_BATCH_BYTES, MAX_SEQUENCER_QUEUE, MAX_SEQUENCER_QUEUE_BYTES};
+use crate::request_ids::{Fit, IdentifiedWrites};
 use group::leader::{Acceptance, AcceptedWrites, ClosedSeries, longest_wait};
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
@@ -215,12 +216,15 @@ impl Queue {
         &mut self,
         now: Mono,
         excused: Excused,
+        most_bytes: usize,
+        planted: Planted,
         mut screen: impl FnMut(&mut Queued),
     ) -> Vec<Queued> {
         let mut batch = Vec::new();
         let mut live = 0;
         let mut bytes = 0;
         let mut limit = MAX_BATCH_REQUESTS;
+        let mut identified = IdentifiedWrites::default();
         let closed = self.closed.get_or_insert_default();
         while batch.len() < 16 * MAX_BATCH_REQUESTS
             && let Some(next) = self.waiting.front_mut()
@@ -232,12 +236,19 @@ impl Queue {
             } else if next.is_live() {
                 screen(next);
             }
+            if next.is_live() && !planted.is(Planted::BatchedWritesShareVersion) {
+                match identified.add(&next.request, &batch, live) {
+                    Fit::Fits => {}
+                    Fit::NextBatch => break,
+                    Fit::OwnShard => next.give_back(ReturnReason::Busy),
+                }
+            }
             if next.is_returned() {
                 closed.close(&next.position, next.series);
             }
             if next.is_live() {
                 limit = limit.min(next.batch_limit);
-                if live > 0 && (live >= limit || bytes + next.bytes > MAX_BATCH_BYTES) {
+                if live > 0 && (live >= limit || bytes + next.bytes > most_bytes) {
                     break;
                 }
                 live += 1;
@@ -325,7 +336,7 @@ mod tests {
     }
 
     fn take_at(queue: &mut Queue, ms: u64) -> Vec<Queued> {
-        queue.take_batch(Mono(ms * MS), Excused::default(), |_| ())
+        queue.take_batch(Mono(ms * MS), Excused::default(), MAX_BATCH_BYTES, Planted::Nothing, |_| ())
     }
 
     fn reasons(batch: &[Queued]) -> Vec<Option<ReturnReason>> {

@@ -64,6 +64,10 @@ impl Batch {
         if self.checks > MAX_CHECKS {
             return Progress::Aborts(self.id);
         }
+        if self.return_repeated_id(queue) {
+            self.stage = Stage::Fetching;
+            return Progress::Moved;
+        }
         let stands = [
             self.check_inputs(cache, ctx),
             self.check_watches(),

@@ -174,7 +174,7 @@ impl ShardMachine {
                     version = applied.version;
                     applied.reply
                 }
-                Step::Publish(_) => Reply::Int(0),
+                Step::Publish(_) | Step::RequestId(_) => Reply::Int(0),
                 Step::Read(_) if let Some(error) = transaction_replies::omitted_read(&self.state, bytes) => {
                     error
                 }

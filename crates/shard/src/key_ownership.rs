@@ -46,7 +46,7 @@ impl StateMachine {
             && steps.iter().all(|step| match step {
                 Step::Write(write) => self.owns_write(write),
                 Step::Read(read) => self.owns_read(read),
-                Step::Publish(_) => true,
+                Step::Publish(_) | Step::RequestId(_) => true,
             })
     }
 

@@ -16,7 +16,7 @@ use proto::hlc::Timestamp;
 use proto::limits::MAX_STRING_REPLY_BYTES;
 use proto::log::tentative::Dots;
 use proto::ops::{KeyRead, KeySpaceRead, Read, ReadScope, StringRead, keys_of_read, scope_of};
-use proto::request::outcome::{Lookups, State};
+use proto::request::outcome::{Lookups, Outcome, State};
 use proto::values::reply::Reply;
 use proto::values::slots::slot_of;
 use storage::state::{ItemRef, ShardState};
@@ -53,6 +53,12 @@ pub fn answer<'a>(shard: impl Into<Committed<'a>>, now_ms: u64, what: &Read) -> 
     if let Read::Key(KeyRead::Conflicts { key }) = what {
         let of_key = shard.shard.arbitration.conflicts().filter(|conflict| conflict.is_of(key));
         answered.reply = Reply::Array(of_key.map(Conflict::shown).collect());
+    }
+    if let Read::Key(KeyRead::RepliedVersion { id, .. }) = what {
+        answered.version = match shard.shard.dedup().ids().repeated(id) {
+            Some(Outcome::Done { certificate, .. }) => certificate.version,
+            _ => Timestamp::ZERO,
+        };
     }
     let mut join = |key: &Bytes| {
         shard.arbitration.join_dependencies(key, &mut answered.dots, &mut answered.seen);

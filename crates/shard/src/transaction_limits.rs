@@ -46,7 +46,7 @@ fn try_step(shard: &ShardMachine, copy: &mut ShardState, at: Timestamp, step: &S
             Reply::OK
         }
         Step::Write(write) => datatypes::apply(copy, at, write).reply,
-        Step::Publish(_) => Reply::Int(0),
+        Step::Publish(_) | Step::RequestId(_) => Reply::Int(0),
     }
 }
 

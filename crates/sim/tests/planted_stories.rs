@@ -2,7 +2,7 @@
 //! that bug. This shows that the stories can detect real bugs.
 //!
 //! A bug without a story has a scenario in `crates/scenarios/tests`, listed in
-//! `every_bug_has_its_story`, or is in `WATCH_BUGS`.
+//! `every_bug_has_its_story`, or is in `WATCH_BUGS` or `ORDER_BUGS`.
 
 use crate::story_runner::StoryRunner;
 use instruments::Planted;
@@ -21,6 +21,25 @@ const WATCH_BUGS: [Planted; 5] = [
 #[ignore = "ci: repeats a simulation"]
 fn watchers_detect_the_bugs_of_watches() {
     for planted in WATCH_BUGS {
+        crate::search::catch(planted);
+    }
+}
+
+/// Random pipelines catch these.
+const ORDER_BUGS: [Planted; 7] = [
+    Planted::PassesOtherShard,
+    Planted::NewsIgnored,
+    Planted::HeldReadNeverTooOld,
+    Planted::DirectReadPassesRead,
+    Planted::BatchedIdUnchecked,
+    Planted::BatchedIdNotStored,
+    Planted::BatchedWritesShareVersion,
+];
+
+#[test]
+#[ignore = "ci: repeats a simulation"]
+fn pipelines_detect_the_bugs_of_order() {
+    for planted in ORDER_BUGS {
         crate::search::catch(planted);
     }
 }
@@ -81,6 +100,7 @@ macro_rules! caught {
                 include_str!("../../scenarios/tests/rules/fields.rs"),
                 include_str!("../../scenarios/tests/rules/locks.rs"),
                 include_str!("../../scenarios/tests/rules/offline.rs"),
+                include_str!("../../scenarios/tests/rules/order.rs"),
                 include_str!("../../scenarios/tests/rules/returns.rs"),
                 include_str!("../../scenarios/tests/rules/shipped_calls.rs"),
                 include_str!("../../scenarios/tests/rules/stable.rs"),
@@ -92,7 +112,7 @@ macro_rules! caught {
                 include_str!("frontend/connections.rs"),
             );
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {
-                assert!([&caught[..], &known, &WATCH_BUGS].concat().contains(planted), "no story catches {planted:?}");
+                assert!([&caught[..], &known, &WATCH_BUGS, &ORDER_BUGS].concat().contains(planted), "no story catches {planted:?}");
             }
         }
     };

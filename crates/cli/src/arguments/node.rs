@@ -78,8 +78,7 @@ pub(crate) struct Start {
     /// repeated
     #[arg(long, value_name = "LADDER=PORT", value_parser = level_port)]
     pub(crate) level_port: Vec<(Ladder, u16)>,
-    /// Additional RESP port on which the node presents itself as one Redis server, and pipelined
-    /// writes keep their order across shards
+    /// Additional RESP port on which the node presents itself as one Redis server
     #[arg(long, value_name = "PORT")]
     pub(crate) standalone_port: Option<u16>,
     /// Open a port on which the node is only a Redis Sentinel, for clients that check for one

@@ -16,12 +16,12 @@ use crate::precedence::WaitLimit;
 use crate::reads::ReadReply;
 use crate::tentative::WeakWrite;
 use crate::transactions::read_lists;
-use crate::{Coordinator, pipelining};
+use crate::{Coordinator, scanning};
 use instruments::impossible;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::log::entry::EntryAction;
-use proto::log::tentative::Dot;
+use proto::log::tentative::{Dot, Dots};
 use proto::ops::{Read, Step};
 use proto::peer::ReadRequirement;
 use proto::peer::sequencer::{CrossShardRequest, SEQUENCER_CHANNEL};
@@ -135,9 +135,9 @@ impl Coordinator {
         };
         let connection = self.connections.entry(*connection).or_default();
         attempt.lists_reads = read_lists::ask(body, &mut plan.operations);
-        let is_record =
-            matches!(plan.ordering, OrderingClass::Strong | OrderingClass::Either | OrderingClass::Weak(_))
-                && !pipelining::announces(&plan.operations);
+        if plan.ordering.is_read() {
+            connection.begin_read(id, plan.groups(), plan.read_level, plan.is_exempt);
+        }
         let mut writes = Vec::new();
         attempt.legs.reserve_exact(plan.operations.len());
         for (group, operation) in std::mem::take(&mut plan.operations) {
@@ -153,15 +153,12 @@ impl Coordinator {
                 }
             }
             connection.begin(group, plan.ordering);
-            connection.scripts.overtake(group, id);
-            if plan.scripts.is_some() && plan.ordering == OrderingClass::Strong {
-                connection.scripts.begin(group, plan.script_order);
-            }
-            if is_record {
-                connection.note_record(group);
-            }
             if plan.ordering == OrderingClass::Read {
-                connection.enqueue_read(group, LegId { record: id, leg: attempt.legs.len() });
+                connection.enqueue_read(
+                    group,
+                    LegId { record: id, leg: attempt.legs.len() },
+                    self.known_times.of(group),
+                );
             }
             attempt.legs.push(Leg::new(group, what));
         }
@@ -279,6 +276,18 @@ impl Coordinator {
         }
     }
 
+    /// Adds the leg that gets the version of a write's key, once a batch has committed the write.
+    /// Its shard serves it after the outcome, which gives the key that version.
+    pub(crate) fn send_version_read(&mut self, id: RecordId) {
+        let Some(Record { plan, schedule, attempt, .. }) = self.requests.get_mut(id) else { return };
+        let Some((group, read)) = plan.version_read.take().map(|it| *it) else { return };
+        let waiter = LegId { record: id, leg: attempt.legs.len() };
+        let demand = linearizable(None, 0, &Dots::NONE);
+        let number = self.reads.ask(waiter, group, read.clone(), demand, schedule.step_deadline());
+        attempt.legs.push(Leg::new(group, LegOperation::Read { read, after_write: 0, id: number }));
+        attempt.missing += 1;
+    }
+
     /// Sends an open leg of a linearizable read again, because its reply is or may be too old.
     pub(crate) fn resend_read(&mut self, waiter: LegId) {
         let Some(record) = self.requests.get_mut(waiter.record) else { return impossible() };
@@ -391,6 +400,25 @@ impl Coordinator {
         }
     }
 
+    /// Sends further legs of a scan, or lets the reads behind it pass the shards that it does not
+    /// need. Returns whether it goes on.
+    fn continue_scan(&mut self, id: RecordId) -> bool {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let asked = record.attempt.legs.len();
+        if scanning::add_legs(record) {
+            self.send_reads(id, asked..usize::MAX);
+            return true;
+        }
+        if matches!(record.plan.gather, Gather::Scan { .. }) && record.plan.ordering == OrderingClass::Read {
+            let connection = record.connection;
+            let unasked: Vec<_> = record.attempt.later.iter().map(|leg| leg.group).collect();
+            for (at, group) in unasked.into_iter().enumerate() {
+                self.advance_read_queue(connection, group, LegId { record: id, leg: asked + at }, None);
+            }
+        }
+        false
+    }
+
     /// Takes the attempt of a request, which its connection then no longer counts.
     pub(super) fn take_attempt(&mut self, id: RecordId) -> Attempt {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
@@ -398,6 +426,9 @@ impl Coordinator {
         match (self.connections.get_mut(&record.connection), record.plan.ordering) {
             (Some(connection), OrderingClass::Sequenced(kind)) => connection.sequenced.end(kind),
             (Some(connection), ordering) => {
+                if ordering.is_read() {
+                    connection.line.end(id);
+                }
                 for leg in attempt.legs.iter().chain(&attempt.later) {
                     self.wakeups.extend(connection.end(leg.group, leg.ordering(ordering)).map(Wakeup::Read));
                 }
@@ -417,7 +448,7 @@ fn split_for_weak_step(record: &mut Record, request: CrossShardRequest) -> Vec<E
     }
     let leg = |(group, step)| match step {
         Step::Write(write) => Some((Leg::new(group, LegOperation::Write(0)), EntryAction::Apply(write))),
-        Step::Read(_) | Step::Publish(_) => None,
+        Step::Read(_) | Step::Publish(_) | Step::RequestId(_) => None,
     };
     let writes;
     (record.attempt.legs, writes) = steps.into_iter().filter_map(leg).unzip();

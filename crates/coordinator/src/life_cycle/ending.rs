@@ -18,10 +18,11 @@ use crate::life_cycle::readiness::session_of;
 use crate::life_cycle::waits::End;
 use crate::life_cycle::{Reason, Record, RecordId, State, Task, Wakeup};
 use crate::plan::{self, Gather};
+use crate::read_line::{ReadResult, Validity};
 use crate::transactions::read_lists;
 use crate::{ClientReply, Coordinator};
-use instruments::impossible;
 use instruments::marks::{Mark, reached};
+use instruments::{Planted, impossible};
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::log::entry::EntryAction;
@@ -281,8 +282,12 @@ impl Coordinator {
 
     /// Builds the reply from the outcomes of all legs, and stores the resulting session.
     fn finish(&mut self, id: RecordId, session: &Session) {
-        let Attempt { legs, later, mut observed, lists_reads, returns_old_value, .. } = self.take_attempt(id);
+        let Attempt { mut legs, later, mut observed, lists_reads, returns_old_value, .. } =
+            self.take_attempt(id);
         let Some(mut record) = self.requests.remove(id) else { return impossible() };
+        let is_batched = legs.first().is_some_and(|leg| leg.group == SEQUENCER_CHANNEL);
+        let version_read = legs.pop_if(|leg| is_batched && leg.is_read()).and_then(|leg| leg.outcome);
+        self.note_setbacks(&record, &legs);
         match (&record.plan.gather, legs.first().and_then(|leg| leg.outcome.as_ref())) {
             (Gather::Steps(steps), Some(Outcome::Done { reply, .. })) => {
                 observed.lookups.join(steps.lookups(reply).unwrap_or_default());
@@ -301,7 +306,6 @@ impl Coordinator {
         }
         let level = record.schedule.level();
         let writes = !legs.iter().all(Leg::is_read);
-        let is_batched = legs.first().is_some_and(|leg| leg.group == SEQUENCER_CHANNEL);
         if self.conditions.reports_commits() && !is_batched {
             let logged = legs.iter().filter(|leg| matches!(leg.what, LegOperation::Write(_)));
             observed.commits.extend(logged.filter_map(|leg| Some((leg.group, leg.as_of()?))));
@@ -309,6 +313,14 @@ impl Coordinator {
         let outcomes = legs.into_iter().map(|leg| leg.outcome.expect("all legs are done")).collect();
         let mut outcome = plan::gather(std::mem::take(&mut record.plan.gather), writes, outcomes);
         let script_reads = lists_reads.then(|| Box::new(read_lists::take(&record.body, &mut outcome)));
+        match (&mut outcome, version_read) {
+            (Outcome::Done { certificate, .. }, Some(Outcome::Done { certificate: read, .. })) => {
+                certificate.version = read.version;
+            }
+            // The reply is incomplete without its version. A retry gets both from the shard.
+            (Outcome::Done { .. }, Some(Outcome::Failed(_))) => outcome = Outcome::Failed(Failure::unknown()),
+            _ => {}
+        }
         let mut safe = Timestamp::ZERO;
         match &mut outcome {
             Outcome::Failed(failure) => {
@@ -325,9 +337,6 @@ impl Coordinator {
                 self.explain(failure, &record.session);
             }
             Outcome::Done { reply, certificate } => {
-                if let Some(scripts) = record.plan.scripts {
-                    self.script_paths.observe(scripts, true);
-                }
                 // The position of a sequential read depends on what it observed, not on watermarks
                 // that arrived in the meantime.
                 if !writes && level == Level::Sequential {
@@ -339,7 +348,8 @@ impl Coordinator {
                 }
             }
         }
-        self.stats.lookups.join(observed.lookups);
+        let validity = self.validity_in_line(id, &record, &observed.session, safe);
+        let lookups = observed.lookups;
         self.watermarks.fold_session(&mut observed.session);
         let Observed { session: Session { mut dots, .. }, state, dot, age_ms, commits, .. } = observed;
         if let Some(dot) = dot {
@@ -364,7 +374,51 @@ impl Coordinator {
             script_reads,
             waited_for: Default::default(),
         };
-        self.deliver(&record, outcome, achieved);
+        let reply = self.reply_to(&record, outcome, achieved);
+        match validity {
+            Some(validity) => self.finish_in_line(id, record.body, ReadResult { reply, validity, lookups }),
+            None => {
+                self.stats.lookups.join(lookups);
+                self.deliver(&record, reply);
+            }
+        }
+    }
+
+    fn note_setbacks(&mut self, record: &Record, legs: &[Leg]) {
+        let Some(connection) = self.connections.get_mut(&record.connection) else { return };
+        for leg in legs {
+            let failure =
+                if let Some(Outcome::Failed(failure)) = &leg.outcome { Some(failure.kind) } else { None };
+            connection.setbacks.note(leg.group, failure, self.clock);
+        }
+    }
+
+    /// The validity of a read's result, if its connection has a line. `safe` is the time up to
+    /// which a sequential one is valid.
+    fn validity_in_line(
+        &mut self,
+        id: RecordId,
+        record: &Record,
+        observed: &Session,
+        safe: Timestamp,
+    ) -> Option<Validity> {
+        let line = &mut self.connections.get_mut(&record.connection).filter(|it| !it.line.is_empty())?.line;
+        let level = record.schedule.level();
+        if !record.shares_session() || level == Level::Eventual {
+            return Some(Validity::ALWAYS);
+        }
+        let time = record.session.hlc.max(observed.hlc);
+        let mut dots = observed.dots.clone();
+        let has_gained_dots = self.watermarks.fold(&mut dots) > time
+            || dots.iter().any(|dot| dot.number > record.session.dots.of(dot.origin));
+        if has_gained_dots && !self.planted.is(Planted::GainedDotIgnored) {
+            line.note_news(id);
+        }
+        Some(match level {
+            // The reply to a causal read does not tell how long a lock may have held its key back.
+            Level::Sequential | Level::Causal => Validity { from: time, until: safe.max(time) },
+            Level::Linearizable | Level::Eventual => Validity::ALWAYS,
+        })
     }
 
     /// Fails the first request of a queue.
@@ -381,15 +435,18 @@ impl Coordinator {
     /// Ends a request that is not in flight with this reply.
     pub(crate) fn reply(&mut self, id: RecordId, outcome: Outcome, achieved: Achieved) {
         let Some(record) = self.end(id) else { return impossible() };
-        self.deliver(&record, outcome, achieved);
+        self.deliver(&record, self.reply_to(&record, outcome, achieved));
     }
 
-    fn deliver(&mut self, record: &Record, outcome: Outcome, mut achieved: Achieved) {
+    fn reply_to(&self, record: &Record, outcome: Outcome, mut achieved: Achieved) -> ClientReply {
         let level = record.schedule.level_if_any().unwrap_or(Level::Linearizable);
         let is_read = record.plan.is_read;
         let end = End { outcome: &outcome, level, is_read, me: self.me.node(), clock: self.clock };
         achieved.waited_for = record.waits.cause(record.state(), end);
-        let reply = ClientReply { connection: record.connection, request: record.request, outcome, achieved };
+        ClientReply { connection: record.connection, request: record.request, outcome, achieved }
+    }
+
+    fn deliver(&mut self, record: &Record, reply: ClientReply) {
         match record.parent.filter(|parent| self.requests.peek(*parent).is_some()) {
             Some(parent) => self.wakeups.push_back(Wakeup::Parent(parent, Box::new(reply))),
             None => self.replies.push(reply),

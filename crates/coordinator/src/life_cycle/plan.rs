@@ -8,12 +8,12 @@ use crate::life_cycle::schedule::unsupported_level;
 use crate::pipelining::SequencedKind;
 use crate::plan::{Gather, Operation};
 use crate::precedence::UnaskedWait;
-use crate::script_order::ScriptOrder;
 use crate::transactions::cross_shard;
 use crate::transactions::script_paths::ScriptHash;
 use crate::{invalid, plan};
 use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId};
+use proto::ops::Read;
 use proto::request::command::{Command, InSession};
 use proto::request::error::Failure;
 use proto::request::level::Level;
@@ -31,8 +31,12 @@ pub(crate) struct RequestPlan {
     pub(crate) is_read: bool,
     /// Its scripts, if they can access shards that they do not declare.
     pub(crate) scripts: Option<ScriptHash>,
-    /// How those scripts are ordered with the later requests of the connection.
-    pub(crate) script_order: ScriptOrder,
+    /// Whether it need not wait for the requests of its connection at other shards.
+    pub(crate) is_exempt: bool,
+    /// Its level, if it is a read that may be in flight beside others at other shards.
+    pub(crate) read_level: Option<Level>,
+    /// For a write with a request ID in a batch: the read that gets its key's version afterwards.
+    pub(crate) version_read: Option<Box<(GroupId, Read)>>,
     /// Whether it goes to the sequencer although it does not need to.
     pub(crate) is_optionally_sequenced: bool,
     /// Its wait for weak writes at the current step.
@@ -96,7 +100,13 @@ impl RequestPlan {
                 OrderingClass::Weak(keeps_order.then_some(strongest))
             }
         };
-        let planned = RequestPlan { ordering, is_read, ..RequestPlan::default() };
+        // Of a weaker read with several legs, it is not known up to which time all are valid.
+        let may_join_line = is_read
+            && steps.len() == 1
+            && (operations.len() == 1 || operations.len() > 1 && strongest == Level::Linearizable);
+        let read_level = may_join_line.then_some(strongest);
+        let is_exempt = body.is_ordered_by_slot || strongest == Level::Eventual;
+        let planned = RequestPlan { ordering, is_read, is_exempt, read_level, ..RequestPlan::default() };
         Ok(if cross_shard::request_in(&operations).is_some() {
             planned.sequenced((gather, operations))
         } else if spans_shards && !strongest.is_weak() {
@@ -121,7 +131,16 @@ impl RequestPlan {
         self.operations = operations;
         self.ordering = OrderingClass::Sequenced(kind);
         self.scripts = None;
-        self.script_order = ScriptOrder::Concurrent;
+    }
+
+    /// The groups of its operations.
+    pub(crate) fn groups(&self) -> impl Iterator<Item = GroupId> + Clone {
+        self.operations.iter().map(|(group, _)| *group)
+    }
+
+    /// The group of its operation, if it has only one.
+    pub(crate) fn only_group(&self) -> Option<GroupId> {
+        if let [(group, _)] = self.operations[..] { Some(group) } else { None }
     }
 
     /// The write channel of a request that has no other path.

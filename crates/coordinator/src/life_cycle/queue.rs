@@ -6,17 +6,20 @@
 //!
 //! Invariant: the first request of a queue that is not stopped is parked, or about to be examined.
 
+use crate::Coordinator;
 use crate::connections::OrderingClass;
 use crate::life_cycle::ending::{Ending, Obstacle};
 use crate::life_cycle::plan::RequestPlan;
 use crate::life_cycle::short_path::ShortRecord;
 use crate::life_cycle::{Reason, Record, RecordId, State};
+use crate::pipelining::{self, Joining};
 use crate::write_channel::uploads::Progress;
-use crate::{Coordinator, pipelining};
 use bytes::Bytes;
-use instruments::impossible;
+use instruments::{Planted, impossible};
 use metadata::routing::Routing;
 use proto::ids::{ConnectionId, GroupId, RequestId};
+use proto::peer::sequencer::SEQUENCER_CHANNEL;
+use proto::peer::versions::Versions;
 use proto::request::command::{Command, Request};
 use proto::request::outcome::Achieved;
 use proto::values::reply::Reply;
@@ -68,6 +71,7 @@ impl Coordinator {
         while let Some(connection) = self.connections.get_mut(&of) {
             let Some(&id) = connection.queue.front() else {
                 connection.backoff = None;
+                connection.setbacks.clear();
                 if connection.is_forgettable() {
                     self.connections.swap_remove(&of);
                 }
@@ -77,8 +81,8 @@ impl Coordinator {
             if connection.blocked_by.is_some() && record.parent.is_none() {
                 return;
             }
-            record.schedule.count_from(connection.served);
             if record.state() == State::Parked(Reason::Returned) {
+                record.schedule.count_from(connection.served);
                 self.end_backoff(id);
             } else if let Some(obstacle) = self.examine(id, routing) {
                 self.decide(id, Ending::NotApplied(obstacle));
@@ -122,10 +126,6 @@ impl Coordinator {
         let record = self.requests.get_mut(id).or_else(impossible)?;
         // A sub-request runs alone, in the turn of its parent.
         let is_ordered = record.parent.is_none();
-        let backoff = self.connections.get(&record.connection).and_then(|it| it.backoff.as_ref());
-        if is_ordered && let Some(failure) = backoff.and_then(|it| it.failure_if_late(record, self.clock)) {
-            return Some(Obstacle::Rejected(failure));
-        }
         let reason = if let State::Parked(reason) = record.state() {
             reason
         } else {
@@ -136,18 +136,50 @@ impl Coordinator {
             self.script_paths.note_planned(record, self.clock.now);
             Reason::Order
         };
+        self.start_clock(id);
+        let record = self.requests.peek(id).or_else(impossible)?;
+        let backoff = self.connections.get(&record.connection).and_then(|it| it.backoff.as_ref());
+        if is_ordered && let Some(failure) = backoff.and_then(|it| it.failure_if_late(record, self.clock)) {
+            return Some(Obstacle::Rejected(failure));
+        }
         let due = record.schedule.due(self.clock);
         let reason = if self.clock.now >= due {
             Some(reason)
         } else if self.conditions.awaits_protocol() {
             Some(Reason::Protocol)
         } else if is_ordered {
-            self.check_order(id)
+            self.check_order(id, routing)
         } else {
             None
         };
         let obstacle = reason.map(|reason| Obstacle::Waits(reason, due));
         obstacle.or_else(|| self.check_weak_writes(id, routing)).or_else(|| self.check_uploads(id, routing))
+    }
+
+    /// Counts the time of a planned request from its connection's last success. If its shards are
+    /// healthy, the time that requests at other places have taken does not count either.
+    fn start_clock(&mut self, id: RecordId) {
+        let Some(Record { connection, plan, schedule, .. }) = self.requests.get_mut(id) else { return };
+        let Some(connection) = self.connections.get(connection) else { return impossible() };
+        let is_available = |group| self.conditions.is_available(group);
+        let is_hopeless = |group| connection.setbacks.is_hopeless(group, is_available(group));
+        // The next batch may need other shards than the one that has failed.
+        if plan.groups().any(|group| group != SEQUENCER_CHANNEL && is_hopeless(group)) {
+            return;
+        }
+        schedule.count_from(connection.served);
+        if plan.groups().all(|group| is_available(group) && !is_hopeless(group)) {
+            let waits_for_others = match plan.ordering {
+                _ if plan.operations.is_empty() => !connection.is_quiet(),
+                OrderingClass::Sequenced(_) => connection.has_direct_requests(),
+                _ => {
+                    !connection.sequenced.is_empty()
+                        || !connection.line.is_empty()
+                        || !plan.is_exempt && connection.is_busy_beside(plan.groups())
+                }
+            };
+            schedule.count_from(if waits_for_others { self.clock } else { connection.setbacks.latest() });
+        }
     }
 
     /// Uploads the large values of a request that could otherwise start. A request that may become
@@ -171,7 +203,7 @@ impl Coordinator {
     }
 
     /// Chooses the path of a request. Returns why other requests keep it from starting, if they do.
-    fn check_order(&mut self, id: RecordId) -> Option<Reason> {
+    fn check_order(&mut self, id: RecordId, routing: &Routing) -> Option<Reason> {
         let record = self.requests.peek(id).or_else(impossible)?;
         let of = record.connection;
         let connection = self.connections.get(&of).or_else(impossible)?;
@@ -189,7 +221,15 @@ impl Coordinator {
         let record = self.requests.get_mut(id).or_else(impossible)?;
         let may_join = self.conditions.is_sequencer_available();
         self.script_paths.route(record, may_join, self.clock.now);
-        let is_in_order = pipelining::may_start(connection, record, may_join, keeps_waiting, self.planted);
+        let joining = if !may_join {
+            Joining::None
+        } else if routing.protocol() < Versions::BATCHED_REQUEST_IDS {
+            Joining::WithoutId
+        } else {
+            Joining::All(self.me, self.incarnation, id)
+        };
+        record.plan.is_exempt |= self.planted.is(Planted::PassesOtherShard) && !record.plan.is_read;
+        let is_in_order = pipelining::may_start(connection, record, joining, keeps_waiting, self.planted);
         let may_begin = match record.body.command {
             _ if !is_in_order => false,
             // The token must contain everything before it.

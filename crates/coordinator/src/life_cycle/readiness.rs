@@ -44,7 +44,7 @@ impl Coordinator {
         let now = self.clock.now;
         let until = schedule.step_due(self.clock);
         let level = schedule.level();
-        let is_write = !matches!(plan.ordering, OrderingClass::Read | OrderingClass::OrderedRead);
+        let is_write = !plan.ordering.is_read();
         if reason_to_wait(session, is_write, level).is_some() {
             self.watermarks.fold_session(session);
         }
@@ -94,7 +94,8 @@ impl Coordinator {
     fn open_session(&mut self, id: RecordId) -> Option<Failure> {
         let limit = self.fold_limit();
         let record = self.requests.get_mut(id).or_else(impossible)?;
-        let shared = &mut self.connections.get_mut(&record.connection).or_else(impossible)?.session;
+        let connection = self.connections.get_mut(&record.connection).or_else(impossible)?;
+        let shared = &mut connection.session;
         if record.plan.ordering == OrderingClass::Strong {
             if self.planted.is(Planted::OtherShardsDotsForgotten) {
                 shared.dots = Dots::NONE;
@@ -110,6 +111,13 @@ impl Coordinator {
         match session_of(&record.body, shared, &self.key) {
             Ok(session) => record.session = session,
             Err(failure) => return Some(failure),
+        }
+        if record.plan.ordering == OrderingClass::CAUSAL
+            && let Some(numbered) = connection.numbered()
+            && !self.planted.is(Planted::NumberedDotForgotten)
+        {
+            reached(Mark::CausalWriteFollowsNumber);
+            record.session.join(numbered);
         }
         let limit = if matches!(record.body.command, Command::Changes(_)) { None } else { limit_of_record };
         self.watermarks.fold_session_until(&mut record.session, limit);

@@ -43,9 +43,9 @@ const LOCKED_DELAY: Duration = Duration::from_millis(300);
 #[derive(Debug, Default)]
 pub(crate) struct Retry {
     was_returned: bool,
+    /// Whether the sequencer has returned it as busy.
+    pub(crate) was_refused: bool,
     pub(crate) needs_sequencer: bool,
-    /// Whether it is a script that a later request to another shard has passed.
-    pub(crate) is_overtaken: bool,
 }
 
 /// The state of a connection from a return until its queue is empty.
@@ -102,14 +102,6 @@ impl Backoff {
     }
 }
 
-/// The error for an overtaken script that needs the sequencer.
-fn out_of_order() -> Failure {
-    Failure::new(
-        ErrorKind::Retry,
-        "this script accessed an undeclared key in another shard after later commands of its pipeline had started; nothing was applied: retry it",
-    )
-}
-
 impl Coordinator {
     /// Handles a failure in a write channel if it is a return. Returns whether it was one.
     #[cold]
@@ -148,7 +140,7 @@ impl Coordinator {
         }
     }
 
-    /// Queues a returned request again, unless it can no longer run in its connection's order.
+    /// Queues a returned request again.
     pub(super) fn back_off(&mut self, id: RecordId, reason: ReturnReason) {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let Some(connection) = self.connections.get_mut(&record.connection) else { return impossible() };
@@ -156,15 +148,12 @@ impl Coordinator {
         let group = record.attempt.legs[0].group;
         let retry = &mut record.retry;
         retry.was_returned = true;
-        retry.is_overtaken |= record.plan.scripts.is_some() && connection.scripts.is_overtaken(group, id);
+        retry.was_refused |= group == SEQUENCER_CHANNEL && reason == ReturnReason::Busy;
         retry.needs_sequencer |= reason == ReturnReason::NeedsSequencer;
         if retry.needs_sequencer
             && let Some(scripts) = record.plan.scripts
         {
-            self.script_paths.observe(scripts, false);
-        }
-        if retry.needs_sequencer && retry.is_overtaken {
-            return self.leg_done(LegId { record: id, leg: 0 }, Outcome::Failed(out_of_order()));
+            self.script_paths.note_leaving(scripts);
         }
         let reads = if self.planted.is(Planted::ReadPassesReturnedWrite) {
             Vec::new()

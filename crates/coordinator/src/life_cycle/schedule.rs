@@ -1,8 +1,8 @@
 //! The deadline of a request, and how the steps of its ladder divide the time until then.
 //!
 //! The time counts from the request's arrival, or from the last success of its connection before
-//! its first step. A default deadline waits for slow commands (`worker::time::deadline`), but a
-//! step that ends before the deadline does not.
+//! its first step; `setbacks` has the rules for failures. A default deadline waits for slow
+//! commands (`worker::time::deadline`), but a step that ends before the deadline does not.
 
 use crate::write_channel::WriteChannel;
 use proto::limits::{MAX_DEADLINE_MS, MAX_VALUE_BYTES};
@@ -71,7 +71,7 @@ impl Schedule {
         }
     }
 
-    /// Counts the time from the connection's last success, unless a step has begun.
+    /// Counts the time from this moment if it is later, unless a step has begun.
     pub(super) fn count_from(&mut self, served: Clock) {
         if self.begun == 0 && served.now > self.counts_from {
             self.counts_from = served.now;
@@ -158,7 +158,7 @@ impl Schedule {
     }
 
     /// Lets the request begin its ladder again, unless it `was_returned` and has several steps.
-    pub(super) fn rewind(&mut self, was_returned: bool) {
+    pub(crate) fn rewind(&mut self, was_returned: bool) {
         if !was_returned || self.steps.len() == 1 {
             self.begun = 0;
             self.step_end = None;

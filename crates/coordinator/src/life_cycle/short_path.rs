@@ -13,9 +13,12 @@ use crate::life_cycle::attempt::{Leg, LegId, LegOperation};
 use crate::life_cycle::schedule::Clock;
 use crate::life_cycle::waits::{End, Waits};
 use crate::life_cycle::{Record, RecordId, Wakeup};
+use crate::pipelining::may_start_beside;
+use crate::read_line::{ReadResult, Validity};
 use crate::reads::ReadReply;
 use crate::tentative::WeakWrite;
 use crate::{ClientReply, Coordinator, Shortcut};
+use instruments::Planted;
 use instruments::fast_paths::FastPath;
 use instruments::marks::{Mark, reached};
 use metadata::routing::Routing;
@@ -31,6 +34,7 @@ use proto::request::outcome::{self, Achieved, Outcome};
 use proto::request::session::Session;
 use proto::time::Mono;
 use proto::values::reply::Reply;
+use std::iter::once;
 use std::num::NonZeroU32;
 use std::time::Duration;
 use worker::levels::WeakAction;
@@ -46,7 +50,7 @@ pub(super) struct ShortRecord {
     connection: ConnectionId,
     request: RequestId,
     command: Command,
-    orders_writes: bool,
+    is_ordered_by_slot: bool,
     sent: ShortAttempt,
 }
 
@@ -75,7 +79,8 @@ impl ShortRecord {
         body: Request,
         sent: ShortAttempt,
     ) -> Self {
-        ShortRecord { connection, request, command: body.command, orders_writes: body.orders_writes, sent }
+        let Request { command, is_ordered_by_slot, .. } = body;
+        ShortRecord { connection, request, command, is_ordered_by_slot, sent }
     }
 
     #[inline]
@@ -85,6 +90,16 @@ impl ShortRecord {
 
     pub(super) fn age(&self, now: Mono) -> Duration {
         now - self.sent.clock.now
+    }
+
+    /// The request, given its command.
+    fn body_with(&self, command: Command) -> Request {
+        Request {
+            ladder: Ladder::of(self.sent.level),
+            is_ordered_by_slot: self.is_ordered_by_slot,
+            deadline_ms: self.sent.deadline_ms.map(|ms| ms.get().into()),
+            ..Request::new(command)
+        }
     }
 
     /// The full record, and the earliest time at which it can be due.
@@ -99,12 +114,7 @@ impl ShortRecord {
             _ if level.is_weak() => (LegOperation::Tentative(number), EVENTUAL),
             _ => (LegOperation::Write(number), OrderingClass::Strong),
         };
-        let body = Request {
-            ladder: Ladder::of(level),
-            orders_writes: self.orders_writes,
-            deadline_ms: self.sent.deadline_ms.map(|ms| ms.get().into()),
-            ..Request::new(self.command.clone())
-        };
+        let body = self.body_with(self.command.clone());
         let mut record = Record::new(self.connection, self.request, body, clock);
         record.plan.ordering = ordering;
         record.plan.is_read = ordering == OrderingClass::Read;
@@ -139,6 +149,12 @@ impl Coordinator {
             return None;
         }
         let group = routing.shard_of(slot).group();
+        let is_read = matches!(body.command, Command::Read { .. });
+        let read_level = is_read.then_some(level);
+        let is_exempt = body.is_ordered_by_slot || level == Level::Eventual;
+        if !may_start_beside(connection, once(group), read_level, is_exempt) {
+            return None;
+        }
         let leg = LegId { record: id, leg: 0 };
         let Coordinator { clock, seed, .. } = *self;
         let Session { hlc: session_time, is_causal, .. } = connection.session;
@@ -146,12 +162,9 @@ impl Coordinator {
         let until = Deadline::of_request(body.deadline_ms.is_none(), due, clock.excused);
         let (number, after_write) = match &body.command {
             Command::Write { write, .. } if !level.is_weak() => {
-                let is_announcement = write.announces();
                 let is_large = write.has_value_above(self.channels.uploads.whole_bytes());
                 let channel = self.channels.open(group);
-                if (body.orders_writes || is_announcement)
-                    && connection.is_writing_beside(group, body.orders_writes)
-                    || !connection.allows(group, OrderingClass::Strong)
+                if !connection.allows(group, OrderingClass::Strong)
                     || self.precedence.may_delay(group, || keys_of_write(write))
                     || self.conditions.has_no_room()
                     || channel.pushes_back()
@@ -161,7 +174,7 @@ impl Coordinator {
                 }
                 let action = EntryAction::Apply(write.clone().seeded(seed));
                 let number = channel.add(leg, action, None, session_time, until).ok()?;
-                let series = connection.begin_write(group, number, !is_announcement);
+                let series = connection.begin_write(group, number);
                 // Client-side caching recognizes a connection's own writes by their commit times.
                 if !self.conditions.reports_commits() && self.fast_paths.has(FastPath::MergedSets) {
                     channel.merge_newest(slot, series);
@@ -191,9 +204,6 @@ impl Coordinator {
                 let number = self.tentative.ask(asked);
                 connection.begin(group, EVENTUAL);
                 connection.record_weak_write(group, number);
-                if !write.announces() {
-                    connection.note_record(group);
-                }
                 (number, 0)
             }
             Command::Read { read, .. }
@@ -202,8 +212,9 @@ impl Coordinator {
                     && connection.allows(group, OrderingClass::Read) =>
             {
                 let after_write = connection.write_before(group);
+                connection.begin_read(id, once(group), read_level, is_exempt);
                 connection.begin(group, OrderingClass::Read);
-                connection.enqueue_read(group, leg);
+                connection.enqueue_read(group, leg, self.known_times.of(group));
                 let demand = ReadRequirement::Everything { after_write, dots: Dots::NONE };
                 (self.reads.ask(leg, group, read.clone().seeded(seed), demand, until), after_write)
             }
@@ -248,7 +259,7 @@ impl Coordinator {
                 self.wakeups.push_back(Wakeup::Read(read));
             }
         }
-        self.reply_to_short(&short, outcome, Achieved::default());
+        self.replies.push(self.reply_to_short(&short, outcome, Achieved::default()));
         None
     }
 
@@ -267,7 +278,7 @@ impl Coordinator {
             connection.end(short.sent.group, EVENTUAL);
         }
         let achieved = Achieved { state: outcome::State::Tentative, dot, ..Achieved::default() };
-        self.reply_to_short(&short, outcome, achieved);
+        self.replies.push(self.reply_to_short(&short, outcome, achieved));
         None
     }
 
@@ -278,28 +289,42 @@ impl Coordinator {
         let (Outcome::Done { certificate, .. }, true) = (&answered.outcome, is_usual) else {
             return Some(answered);
         };
-        let Some(short) = self.requests.remove_short(waiter.record) else { return Some(answered) };
+        let Some(mut short) = self.requests.remove_short(waiter.record) else { return Some(answered) };
         let group = short.sent.group;
         let as_of = certificate.as_of;
+        let mut has_line = false;
         if let Some(connection) = self.connections.get_mut(&short.connection) {
             if connection.order_of_reply(group, waiter, as_of) != ReplyOrder::Now {
                 self.requests.insert_short(waiter.record, short);
                 return Some(answered);
             }
             connection.session.see(answered.observed.hlc);
+            if !self.planted.is(Planted::NewsIgnored) {
+                connection.note_version(group, waiter.record, answered.observed.hlc);
+            }
+            connection.line.end(waiter.record);
+            has_line = !connection.line.is_empty();
             let update = connection.dequeue_read(group, waiter, Some(as_of));
             connection.end(group, OrderingClass::Read);
             self.update_read_queue(update);
         }
         self.known_times.note(group, as_of);
         self.hear(group, certificate);
-        self.stats.lookups.join(answered.lookups);
-        let achieved = Achieved { age_ms: answered.age_ms, ..Achieved::default() };
-        self.reply_to_short(&short, answered.outcome, achieved);
+        let ReadReply { outcome, age_ms, lookups, .. } = answered;
+        let reply = self.reply_to_short(&short, outcome, Achieved { age_ms, ..Achieved::default() });
+        if has_line {
+            let command = std::mem::replace(&mut short.command, Command::SessionToken);
+            let result = ReadResult { reply, validity: Validity::ALWAYS, lookups };
+            self.finish_in_line(waiter.record, short.body_with(command), result);
+        } else {
+            self.stats.lookups.join(lookups);
+            self.replies.push(reply);
+        }
         None
     }
 
-    fn reply_to_short(&mut self, short: &ShortRecord, outcome: Outcome, mut achieved: Achieved) {
+    #[inline]
+    fn reply_to_short(&self, short: &ShortRecord, outcome: Outcome, mut achieved: Achieved) -> ClientReply {
         reached(Mark::RequestCompletesOnShortPath);
         let ShortRecord { connection, request, .. } = *short;
         let level = short.sent.level;
@@ -307,6 +332,6 @@ impl Coordinator {
         let end = End { outcome: &outcome, level, is_read, me: self.me.node(), clock: self.clock };
         achieved.level = level;
         achieved.waited_for = Waits::cause_if_sent_at(short.sent.clock, end);
-        self.replies.push(ClientReply { connection, request, outcome, achieved });
+        ClientReply { connection, request, outcome, achieved }
     }
 }

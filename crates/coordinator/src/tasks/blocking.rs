@@ -454,7 +454,7 @@ fn command_of(step: Step) -> Command {
     let keys = match &step {
         Step::Read(read) => keys_of_read(read).unwrap_or_default(),
         Step::Write(write) => write.scope().keys(),
-        Step::Publish(_) => Vec::new(),
+        Step::Publish(_) | Step::RequestId(_) => Vec::new(),
     };
     Command::of_keys(keys.into_iter().cloned().collect(), step)
 }

@@ -17,7 +17,7 @@ use proto::values::reply::Reply;
 
 /// Clears the timeout of a queued request so that it does not block. Returns whether it is a
 /// blocking command that would have blocked.
-pub fn clear_timeout(body: &mut Request) -> bool {
+pub(super) fn clear_timeout(body: &mut Request) -> bool {
     match &mut body.command {
         Command::Blocking(blocking) => blocking.timeout_ms.replace(0) != Some(0),
         Command::Changes(watch) => {
@@ -52,17 +52,17 @@ pub(super) fn predates(step: &Step, versions: &[Reply], stopped: Timestamp, sess
         // A missing stream is an error, which the client gets.
         Step::Write(Write::Stream(_)) => newest.is_none_or(is_old),
         Step::Write(_) => newest.is_some_and(is_old),
-        Step::Read(_) | Step::Publish(_) => true,
+        Step::Read(_) | Step::Publish(_) | Step::RequestId(_) => true,
     }
 }
 
 impl Coordinator {
-    /// See `Input::StopWaiting`. `has_unstarted`: the core still has a blocking command of this
-    /// client, and has just cleared its timeout.
-    pub fn stop_waiting(&mut self, id: ConnectionId, mut has_unstarted: bool) {
+    /// See `Input::StopWaiting`.
+    pub fn stop_waiting(&mut self, id: ConnectionId) {
         // The end of this millisecond: the order of events within it is unknown.
         let stopped = Timestamp(Timestamp::from_wall_ms(self.wall_ms + 1).0 - 1);
         let connection = self.connections.entry(id).or_default();
+        let mut has_unstarted = false;
         for queued in &connection.queue {
             has_unstarted |= self.requests.get_mut(*queued).is_some_and(|it| clear_timeout(&mut it.body));
         }

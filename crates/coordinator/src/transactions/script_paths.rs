@@ -1,11 +1,6 @@
 //! Chooses the path of a script whose declared keys are in one shard.
 //!
-//! It starts in that shard, and is returned if it accesses another. Until it has completed, it
-//! holds back its connection's requests to other shards, which it might then have to precede.
-//!
-//! Cluster clients pipeline scripts to many shards. So on ports without one order of all writes, a
-//! script that has always stayed holds back nothing. If it does leave after a later request has
-//! started in another shard, it fails without effect.
+//! It starts in that shard, and is returned if it accesses another.
 //!
 //! A script that has left before goes straight to the sequencer, which changes only its speed. That
 //! excludes numbered databases, because listing one at the sequencer locks all shards.
@@ -13,14 +8,13 @@
 use crate::life_cycle::Record;
 use crate::limits::MAX_OBSERVED_SCRIPTS;
 use crate::plan::Gather;
-use crate::script_order::ScriptOrder;
 use crate::transactions::cross_shard;
 use crate::transactions::hot_keys::HotKeys;
 use metadata::routing::Routing;
 use proto::request::command::{Command, Request};
 use proto::time::Mono;
 use proto::values::database::Database;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Stands for the texts of a request's scripts.
@@ -54,18 +48,18 @@ impl ScriptHash {
 /// What earlier scripts suggest about the path of the next one.
 #[derive(Debug, Default)]
 pub(crate) struct ScriptPaths {
-    /// Whether each script that was observed has always stayed in its shard.
-    stays: BTreeMap<ScriptHash, bool>,
+    /// The scripts that have left the shard of their declared keys.
+    leaving: BTreeSet<ScriptHash>,
     hot_keys: HotKeys,
 }
 
 impl ScriptPaths {
-    /// Records a run of the script in the shard of its declared keys.
-    pub(crate) fn observe(&mut self, script: ScriptHash, has_stayed: bool) {
-        if self.stays.len() >= MAX_OBSERVED_SCRIPTS {
-            self.stays.clear();
+    /// Records that a script has accessed another shard than that of its declared keys.
+    pub(crate) fn note_leaving(&mut self, script: ScriptHash) {
+        if self.leaving.len() >= MAX_OBSERVED_SCRIPTS {
+            self.leaving.clear();
         }
-        *self.stays.entry(script).or_insert(true) &= has_stayed;
+        self.leaving.insert(script);
     }
 
     /// Records the keys of a newly planned request, if it needs the sequencer.
@@ -83,14 +77,9 @@ impl ScriptPaths {
     pub(crate) fn route(&self, record: &mut Record, is_sequencer_available: bool, now: Mono) {
         let Record { body, retry, plan, .. } = record;
         let Some(scripts) = plan.scripts else { return };
-        let stays = self.stays.get(&scripts).copied();
-        plan.script_order = match stays {
-            Some(true) if !body.orders_writes => ScriptOrder::Concurrent,
-            _ => ScriptOrder::HoldsOtherShards,
-        };
         let prefers_sequencer = matches!(scripts, ScriptHash::Main(_))
-            && (stays == Some(false) || self.hot_keys.are_used_by(&body.command, now));
-        if (retry.needs_sequencer || prefers_sequencer && is_sequencer_available && !retry.is_overtaken)
+            && (self.leaving.contains(&scripts) || self.hot_keys.are_used_by(&body.command, now));
+        if (retry.needs_sequencer || prefers_sequencer && is_sequencer_available)
             && let Ok(sequenced) =
                 cross_shard::of_plan(&body.command, (Gather::Single, plan.operations.clone()))
         {

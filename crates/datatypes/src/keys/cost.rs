@@ -29,6 +29,7 @@ pub(crate) fn effort(state: &ShardState, read: &KeyRead) -> usize {
         | KeyRead::RandomKey { .. }
         | KeyRead::CountInSlot { .. }
         | KeyRead::Conflicts { .. }
+        | KeyRead::RepliedVersion { .. }
         | KeyRead::Database { .. }
         | KeyRead::Encoding { .. } => 1,
     }
@@ -54,6 +55,7 @@ pub(crate) fn read_task(read: &KeyRead) -> Task<'_> {
         | KeyRead::CountInSlot { .. }
         | KeyRead::KeysInSlot { .. }
         | KeyRead::Conflicts { .. }
+        | KeyRead::RepliedVersion { .. }
         | KeyRead::Versions { .. }
         | KeyRead::Database { .. }
         | KeyRead::Items { .. }

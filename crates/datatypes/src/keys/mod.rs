@@ -165,6 +165,7 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
         KeyRead::KeysInSlot { slot, count } => scan::keys_in_slot(state, *slot, *count),
         // `query::answer` serves this one: the conflict log is not among the values.
         KeyRead::Conflicts { .. } => Reply::Array(Vec::new()),
+        KeyRead::RepliedVersion { .. } => Reply::Nil,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Halves the LFU counts of all shards of a node together, after ten accesses per key of the node.
+//! Decides when all shards of a node halve their LFU counts: after ten accesses per key.
 //!
 //! If each shard aged by its own accesses, a busy and an idle shard would have the same counts.
 //! Each worker converts its accesses into *steps*, and the steps of all workers make the epoch.

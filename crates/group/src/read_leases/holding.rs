@@ -218,7 +218,7 @@ fn drift(span: Duration, facts: &Facts) -> Duration {
 }
 
 /// Whether a read shows more of a key than its value. The leader keeps track of watched keys and of
-/// the use of keys, and any entry may change the conflict records.
+/// the use of keys, and any entry may change the conflict records or the stored replies.
 fn needs_leader(read: &Read) -> bool {
     matches!(
         read,
@@ -227,6 +227,7 @@ fn needs_leader(read: &Read) -> bool {
                 | KeyRead::Items { .. }
                 | KeyRead::Object { .. }
                 | KeyRead::Conflicts { .. }
+                | KeyRead::RepliedVersion { .. }
         )
     )
 }

@@ -30,7 +30,7 @@ impl Run<'_> {
                 let read = |key: &Bytes| Read::Json(JsonRead::MGet { keys: one(key), path: path.clone() });
                 return Some(self.read_each(keys, read));
             }
-            Step::Read(_) | Step::Publish(_) => return None,
+            Step::Read(_) | Step::Publish(_) | Step::RequestId(_) => return None,
         };
         Some(match write {
             Write::Key(KeyWrite::Del { keys }) => {

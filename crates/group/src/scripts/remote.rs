@@ -183,6 +183,6 @@ fn needs_whole_values(step: &Step) -> bool {
             )
         }
         Step::Read(Read::Selection(SelectionRead::Sorted { query, .. })) => query.by.is_some(),
-        Step::Read(_) | Step::Publish(_) => false,
+        Step::Read(_) | Step::Publish(_) | Step::RequestId(_) => false,
     }
 }

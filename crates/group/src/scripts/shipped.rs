@@ -47,7 +47,7 @@ impl Sandbox {
                 effects.extend(writes.into_iter().map(|split| (split.write, split.cause.is_some())));
                 reply
             }
-            (None, Step::Publish(_)) => return None,
+            (None, Step::Publish(_) | Step::RequestId(_)) => return None,
         };
         for other in others {
             self.state.discard(other);

@@ -148,7 +148,7 @@ impl Run<'_> {
             return error;
         }
         let write = match step {
-            Step::Publish(_) => {
+            Step::Publish(_) | Step::RequestId(_) => {
                 self.steps.push(step);
                 return Reply::Int(0);
             }

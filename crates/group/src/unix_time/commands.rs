@@ -36,7 +36,7 @@ impl Conversion {
         match step {
             Step::Read(read) => self.read(read),
             Step::Write(write) => self.write(write),
-            Step::Publish(_) => None,
+            Step::Publish(_) | Step::RequestId(_) => None,
         }
     }
 

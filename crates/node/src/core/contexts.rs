@@ -114,6 +114,7 @@ impl Core {
             scripts: &mut self.scripts,
             subscribers: self.pubsub.subscriber_counts(),
             watermarks: self.coordinator.watermarks(),
+            memory: &env.memory,
             knows_time: env.facts.knows_time(),
             lead: env.facts.clock_lead(),
             stats: &mut env.batch_stats,

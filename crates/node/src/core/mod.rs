@@ -155,7 +155,6 @@ impl Core {
             Input::Request { connection, request, body } => self.request(connection, request, body),
             Input::ConnectionClosed { connection } => {
                 self.reads.forward_queued_requests(&env.facts, &mut self.coordinator);
-                self.reads.release_behind(&env.facts, &mut self.coordinator, connection);
                 self.coordinator.close(connection);
                 env.outputs.client_times.close(connection);
                 self.pubsub.unsubscribe_all(&env.facts, &mut env.outputs.outbox, connection);
@@ -166,8 +165,7 @@ impl Core {
             }
             Input::StopWaiting { connection } => {
                 self.reads.forward_queued_requests(&env.facts, &mut self.coordinator);
-                let is_held_back = self.reads.stop_waiting(connection);
-                self.coordinator.stop_waiting(connection, is_held_back);
+                self.coordinator.stop_waiting(connection);
             }
             Input::Subscribe { connection, subscription, is_on } => {
                 self.pubsub.subscribe(&env.facts, &mut env.outputs.outbox, connection, subscription, is_on);
@@ -426,6 +424,7 @@ impl Core {
                 self.pump_dirty();
             }
             self.begin_received_snapshots();
+            self.tentative.report_numbered(|id, session| self.coordinator.causal_write_numbered(id, session));
             moved |= self.coordinator.resume(&self.env.facts.routing);
             for (connection, request, order) in self.coordinator.take_orders() {
                 moved = true;

@@ -24,7 +24,6 @@ use group::eviction::Eviction;
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, NodeId};
-use proto::peer::sequencer::HOME;
 use proto::peer::{Announce, ClockReading, Message};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -77,8 +76,7 @@ impl Core {
         self.env.outputs.outbox.follow_absences(self.env.facts.routing.members().keys().copied(), now);
         self.with_stable(|stable, ctx| stable.tick(ctx));
         self.follow_partitions();
-        self.coordinator
-            .follow_sequencer(self.env.outputs.outbox.is_available(HOME, &self.env.facts.routing));
+        self.coordinator.follow_shards(&self.env.facts.routing, &self.env.outputs.outbox);
         self.pubsub.expire_broadcasts(&self.env.facts, &mut self.env.outputs.outbox, &mut self.coordinator);
         self.tracking.poll_changes(&self.env.facts, &self.env.replicas, &mut self.env.outputs.outbox);
         self.watch_sources.retain(|id| self.env.replicas.groups.contains_key(id));

@@ -27,7 +27,7 @@ impl Core {
                 WorkerMessage::Message(sender, message) => self.message_of_peer(sender, message),
                 WorkerMessage::Reads(reads) => self.reads.queue_from_sibling(from, reads),
                 WorkerMessage::ReadResults(found) => {
-                    self.with_reads(|reads, ctx| reads.found_at_sibling(ctx, from, found))
+                    self.reads.found_at_sibling(&mut self.coordinator, from, found)
                 }
                 WorkerMessage::ReadDemand(counts) => env.local_reads.add_demand(&mut env.replicas, counts),
                 WorkerMessage::Leases(leased) => env.local_reads.leased_at_sibling(&env.facts, from, &leased),

@@ -19,17 +19,15 @@
 //! change after the node's cut, much work, or a large reply without room.
 //!
 //! `tests/fast_paths.rs` compares the two paths. They differ in two harmless ways. A direct read
-//! draws no seed, so later commands make other random choices. And it does not update the
-//! coordinator's `KnownTimes`, for which any earlier time is also correct: a later read of several
-//! shards may need one more round.
+//! draws no seed, so later commands make other random choices. And without a ticket it does not
+//! update the coordinator's `KnownTimes`, for which any earlier time is also correct: a later read
+//! of several shards may need one more round.
 //!
 //! # Shards on another worker
 //!
 //! The sibling serves the read in its next flush or declines it, in which case the read takes the
-//! slow path. The coordinator does not see reads at a sibling, so this module preserves the
-//! connection's order: only reads of other shards may start meanwhile. After a declined read, the
-//! connection's later reads are repeated too. Otherwise they could return an older state than that
-//! one.
+//! slow path. Such a read has a *ticket*, by which the coordinator keeps the connection's order. So
+//! does a read that is served here while earlier ones are in flight.
 
 mod at_replica;
 
@@ -37,7 +35,7 @@ pub(crate) use at_replica::ReadContext;
 
 use crate::prefetch::prefetch_queued;
 use crate::read_bundles::ReadBundles;
-use coordinator::{Coordinator, Shortcut, clear_timeout};
+use coordinator::{Coordinator, DirectStart, ReadTicket, Shortcut};
 use group::Group;
 use group::reads::PendingRead;
 use instruments::Planted;
@@ -51,8 +49,8 @@ use proto::ops::Read;
 use proto::peer::{Message, ReadBundle, RejectReason, RejectedRequest};
 use proto::request::command::{Command, Request};
 use proto::request::level::Level;
-use proto::request::outcome::{Achieved, Outcome, State};
-use std::collections::{BTreeMap, VecDeque};
+use proto::request::outcome::{Outcome, State};
+use std::collections::VecDeque;
 use worker::facts::Facts;
 use worker::io::Output;
 use worker::network::Outbox;
@@ -62,24 +60,7 @@ use worker::siblings::{DirectRead, DirectReadResult, WorkerMessage};
 #[derive(Debug, Default)]
 struct SiblingQueue {
     unsent: Vec<(DirectRead, Read)>,
-    unanswered: VecDeque<(ConnectionId, RequestId, Request)>,
-}
-
-/// A connection with reads at siblings.
-#[derive(Debug, Default)]
-struct ConnectionReads {
-    reads: usize,
-    /// See `bit_of`.
-    groups: u64,
-    was_sent_back: bool,
-    /// Later requests, which start when all reads have returned.
-    behind: Vec<(RequestId, Request)>,
-}
-
-impl ConnectionReads {
-    fn holds_back(&self) -> bool {
-        self.was_sent_back || !self.behind.is_empty()
-    }
+    unanswered: VecDeque<(ReadTicket, Request)>,
 }
 
 /// The requests that wait for the next clock reading, or for a sibling.
@@ -94,7 +75,6 @@ pub(crate) struct DirectReads {
     bundles: ReadBundles,
     /// The reads at siblings, indexed by worker.
     queue: Vec<SiblingQueue>,
-    connections: BTreeMap<ConnectionId, ConnectionReads>,
     /// Reads from siblings, which wait for the next clock reading.
     from_siblings: Vec<(CoreId, Vec<(DirectRead, Read)>)>,
     /// The results of reads in bursts, if `Config::record_applied` is set.
@@ -115,7 +95,7 @@ impl DirectReads {
         // A sibling's message that this request must follow can still arrive before the flush.
         if facts.layout.is_alone() && self.arrived.is_empty() && !matches!(body.command, Command::Read { .. })
         {
-            self.take_slow_path(facts, coordinator, connection, request, body);
+            coordinator.request(connection, request, body, &facts.routing);
         } else {
             self.arrived.push((connection, request, body));
         }
@@ -140,26 +120,14 @@ impl DirectReads {
 
     /// Whether no read is at a sibling.
     pub(crate) fn has_none_at_siblings(&self) -> bool {
-        self.connections.is_empty()
-    }
-
-    /// Whether no request of this connection may begin now.
-    fn hold_back(&self, connection: ConnectionId) -> bool {
-        self.connections.get(&connection).is_some_and(ConnectionReads::holds_back)
-    }
-
-    /// Makes the held-back requests non-blocking (`Input::StopWaiting`). Returns whether one of
-    /// them would have blocked.
-    pub(crate) fn stop_waiting(&mut self, connection: ConnectionId) -> bool {
-        let behind = self.connections.get_mut(&connection).into_iter().flat_map(|remote| &mut remote.behind);
-        behind.fold(false, |any, (_, body)| any | clear_timeout(body))
+        self.queue.iter().all(|queue| queue.unanswered.is_empty())
     }
 
     /// Passes the queued requests to the coordinator, before another input about a connection is
     /// handled.
     pub(crate) fn forward_queued_requests(&mut self, facts: &Facts, coordinator: &mut Coordinator) {
         for (connection, request, body) in std::mem::take(&mut self.arrived) {
-            self.take_slow_path(facts, coordinator, connection, request, body);
+            coordinator.request(connection, request, body, &facts.routing);
         }
     }
 
@@ -204,22 +172,29 @@ impl DirectReads {
         request: RequestId,
         body: Request,
     ) {
-        match self.as_direct_read(ctx, connection, &body) {
-            Some((direct, read)) if !ctx.facts.layout.has(direct.group) => {
-                self.ask_sibling(ctx.facts, (direct, read.clone()), (connection, request, body));
+        let Some((direct, read, needs_ticket)) = as_direct_read(ctx, connection, &body) else {
+            ctx.note_indirect(&body);
+            return ctx.coordinator.request(connection, request, body, &ctx.facts.routing);
+        };
+        let DirectRead { group, level, .. } = direct;
+        if !ctx.facts.layout.has(group) {
+            let ticket = ctx.coordinator.begin_direct_read(connection, request, group, level, true);
+            self.queue.resize_with(ctx.facts.layout.count(), SiblingQueue::default);
+            let queue = &mut self.queue[ctx.facts.layout.core_of(group).index()];
+            queue.unsent.push((direct, read.clone()));
+            return queue.unanswered.push_back((ticket, body));
+        }
+        match ctx.read_timed(direct, read).filter(|it| ctx.take_room(it)) {
+            Some(found) if needs_ticket => {
+                let ticket = ctx.coordinator.begin_direct_read(connection, request, group, level, false);
+                ctx.coordinator.end_direct_read(ticket, body, Some(found));
             }
-            Some((direct, read)) => match ctx.read_timed(direct, read).filter(|it| ctx.take_room(it)) {
-                Some(found) => ctx.answer_directly(connection, request, body.wants_token, found),
-                None => self.take_slow_path(ctx.facts, ctx.coordinator, connection, request, body),
-            },
-            None => {
-                ctx.note_indirect(&body);
-                self.take_slow_path(ctx.facts, ctx.coordinator, connection, request, body);
-            }
+            Some(found) => ctx.answer_directly(connection, request, body.wants_token, found),
+            None => ctx.coordinator.request(connection, request, body, &ctx.facts.routing),
         }
     }
 
-    /// Serves a read of a burst, if it qualifies and its replica is on this worker.
+    /// Serves a read of a burst, if it qualifies and needs no ticket.
     #[inline]
     pub(crate) fn read_in_burst(
         &mut self,
@@ -229,7 +204,7 @@ impl DirectReads {
         body: &Request,
     ) -> Option<DirectReadResult> {
         assert!(self.are_open, "a burst needs the clock reading of the next flush");
-        let (direct, read) = self.as_direct_read(ctx, connection, body)?;
+        let (direct, read, false) = as_direct_read(ctx, connection, body)? else { return None };
         let found = ctx.read_directly(direct, read).ok()?;
         if !ctx.take_room(&found) {
             return None;
@@ -261,76 +236,6 @@ impl DirectReads {
         self.forwarded_reads = forwarded;
     }
 
-    /// Returns the read, unless the request or its connection requires the slow path.
-    #[inline]
-    fn as_direct_read<'a>(
-        &self,
-        ReadContext { facts, groups, coordinator, outputs, leases, .. }: &ReadContext<'_>,
-        connection: ConnectionId,
-        body: &'a Request,
-    ) -> Option<(DirectRead, &'a Read)> {
-        let Command::Read { slot, read } = &body.command else { return None };
-        let group = facts.routing.shard_of(*slot).group();
-        let level = Shortcut::DirectRead.level_for(body, &facts.routing)?;
-        let is_here = match (level, facts.layout.has(group)) {
-            (Level::Linearizable, _) if leases.leased().contains(group) => true,
-            (Level::Linearizable, true) => groups.get(&group)?.view().serves,
-            (Level::Linearizable, false) => facts.routing.group_leader(group)?.1 == facts.me,
-            _ if !outputs.outbox.standings().own().is_current() => false,
-            (_, is_own) => is_own || facts.routing.replicas(group).contains(&facts.me),
-        };
-        let is_plain = is_here
-            && facts.config.fast_paths.has(FastPath::DirectReads)
-            && !coordinator.may_delay(group, read, &body.ladder)
-            && !read.is_keyspace_read()
-            && !read.needs_seed();
-        if !is_plain || self.hold_back(connection) {
-            return None;
-        }
-        let session = if facts.config.planted.is(Planted::DirectReadPassesWrite) {
-            coordinator.session_time(connection)
-        } else {
-            coordinator.time_if_free(connection, group)?
-        };
-        let uses_cut = coordinator.uses_cut(connection, level);
-        Some((DirectRead { group, level, session, uses_cut, may_use_lease: true }, read))
-    }
-
-    /// Passes a request to the coordinator, as soon as it cannot overtake a read at a sibling.
-    fn take_slow_path(
-        &mut self,
-        facts: &Facts,
-        coordinator: &mut Coordinator,
-        connection: ConnectionId,
-        request: RequestId,
-        body: Request,
-    ) {
-        if let Some(remote) = self.connections.get_mut(&connection) {
-            let is_apart = matches!(body.command, Command::Read { slot, .. }
-                if remote.groups & bit_of(facts.routing.shard_of(slot).group()) == 0);
-            if remote.holds_back() || !is_apart {
-                reached(Mark::RequestBehindSiblingRead);
-                return remote.behind.push((request, body));
-            }
-        }
-        coordinator.request(connection, request, body, &facts.routing);
-    }
-
-    fn ask_sibling(
-        &mut self,
-        facts: &Facts,
-        read: (DirectRead, Read),
-        request: (ConnectionId, RequestId, Request),
-    ) {
-        let remote = self.connections.entry(request.0).or_default();
-        remote.reads += 1;
-        remote.groups |= bit_of(read.0.group);
-        self.queue.resize_with(facts.layout.count(), SiblingQueue::default);
-        let queue = &mut self.queue[facts.layout.core_of(read.0.group).index()];
-        queue.unsent.push(read);
-        queue.unanswered.push_back(request);
-    }
-
     /// Sends this worker's new reads, and serves those from its siblings.
     fn exchange_reads(&mut self, ctx: &mut ReadContext<'_>) {
         for (queue, core) in self.queue.iter_mut().zip(0..).filter(|(queue, _)| !queue.unsent.is_empty()) {
@@ -348,51 +253,58 @@ impl DirectReads {
     /// Handles a sibling's results for the oldest reads sent to it.
     pub(crate) fn found_at_sibling(
         &mut self,
-        ctx: &mut ReadContext<'_>,
+        coordinator: &mut Coordinator,
         core: CoreId,
         all: Vec<Option<DirectReadResult>>,
     ) {
-        ctx.outputs.out.reserve(all.len());
         for found in all {
-            let (connection, request, body) =
+            let (ticket, body) =
                 self.queue[core.index()].unanswered.pop_front().expect("each result has a pending read");
-            let Some(remote) = self.connections.get_mut(&connection) else { continue };
-            remote.reads -= 1;
-            remote.was_sent_back |= found.is_none();
-            let is_last = remote.reads == 0;
-            let found = if remote.was_sent_back { None } else { found };
-            match found {
-                Some(mut found) => {
-                    if found.level == Level::Sequential {
-                        // Its place follows the reads that have returned since it was sent.
-                        let earlier = ctx.coordinator.session_time(connection).min(found.safe);
-                        found.certificate.as_of = found.certificate.as_of.max(earlier);
-                    }
-                    ctx.answer_directly(connection, request, body.wants_token, found);
-                }
-                None => {
-                    reached(Mark::SiblingReadSentBack);
-                    ctx.coordinator.request(connection, request, body, &ctx.facts.routing);
-                }
+            if found.is_none() {
+                reached(Mark::SiblingReadSentBack);
             }
-            if is_last {
-                self.release_behind(ctx.facts, ctx.coordinator, connection);
-            }
+            coordinator.end_direct_read(ticket, body, found);
         }
     }
+}
 
-    /// Starts a connection's held-back requests, once its reads have returned or it has closed.
-    pub(crate) fn release_behind(
-        &mut self,
-        facts: &Facts,
-        coordinator: &mut Coordinator,
-        connection: ConnectionId,
-    ) {
-        let Some(remote) = self.connections.remove(&connection) else { return };
-        for (request, body) in remote.behind {
-            coordinator.request(connection, request, body, &facts.routing);
-        }
+/// Returns the read and whether it needs a ticket, unless the request or its connection requires
+/// the slow path.
+#[inline]
+fn as_direct_read<'a>(
+    ReadContext { facts, groups, coordinator, outputs, leases, .. }: &ReadContext<'_>,
+    connection: ConnectionId,
+    body: &'a Request,
+) -> Option<(DirectRead, &'a Read, bool)> {
+    let Command::Read { slot, read } = &body.command else { return None };
+    let group = facts.routing.shard_of(*slot).group();
+    let level = Shortcut::DirectRead.level_for(body, &facts.routing)?;
+    let is_own = facts.layout.has(group);
+    let is_here = match (level, is_own) {
+        (Level::Linearizable, _) if leases.leased().contains(group) => true,
+        (Level::Linearizable, true) => groups.get(&group)?.view().serves,
+        (Level::Linearizable, false) => facts.routing.group_leader(group)?.1 == facts.me,
+        _ if !outputs.outbox.standings().own().is_current() => false,
+        _ => is_own || facts.routing.replicas(group).contains(&facts.me),
+    };
+    let is_plain = is_here
+        && facts.config.fast_paths.has(FastPath::DirectReads)
+        && !coordinator.may_delay(group, read, &body.ladder)
+        && !read.is_keyspace_read()
+        && !read.needs_seed();
+    if !is_plain {
+        return None;
     }
+    let DirectStart { session, needs_ticket } =
+        if facts.config.planted.is(Planted::DirectReadPassesWrite) && is_own {
+            DirectStart { session: coordinator.session_time(connection), needs_ticket: false }
+        } else {
+            coordinator.direct_start(connection, group, level, body.is_ordered_by_slot, !is_own)?
+        };
+    // With a ticket, the coordinator needs to know the version that a linearizable read shows.
+    let session = if needs_ticket && level == Level::Linearizable { Timestamp::ZERO } else { session };
+    let uses_cut = coordinator.uses_cut(connection, level);
+    Some((DirectRead { group, level, session, uses_cut, may_use_lease: true }, read, needs_ticket))
 }
 
 impl ReadContext<'_> {
@@ -432,10 +344,8 @@ fn answer(
     found: DirectReadResult,
     token: Option<String>,
 ) -> Output {
-    let DirectReadResult { reply, certificate, level, age_ms, safe, .. } = found;
-    let safe = if level == Level::Sequential { safe } else { Timestamp::ZERO };
-    let achieved = Achieved { level, age_ms, safe, token, ..Achieved::default() };
-    Output::Answer { connection, request, outcome: Outcome::Done { reply, certificate }, achieved }
+    let (outcome, achieved) = found.into_answer(token);
+    Output::Answer { connection, request, outcome, achieved }
 }
 
 /// The message with the result of `read_linearizably`.
@@ -482,24 +392,11 @@ pub(crate) fn read_not_taken(
     outbox.answer(coordinator, Message::NotTaken { group: id, incarnation, what, why });
 }
 
-/// A collision between two groups only causes needless waiting.
-fn bit_of(group: GroupId) -> u64 {
-    1 << (group.0 % 64)
-}
-
 #[cfg(debug_assertions)]
 impl DirectReads {
     pub(crate) fn check_invariants(&self) {
         for queue in &self.queue {
             assert!(queue.unsent.len() <= queue.unanswered.len(), "an unsent read has no request");
-        }
-        for (id, connection) in &self.connections {
-            let mut reads = 0;
-            for queue in &self.queue {
-                reads += queue.unanswered.iter().filter(|(of, ..)| of == id).count();
-            }
-            assert!(reads > 0, "a connection waits without a read at a sibling");
-            assert_eq!(connection.reads, reads, "a connection has miscounted its reads at siblings");
         }
     }
 }

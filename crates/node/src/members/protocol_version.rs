@@ -91,7 +91,7 @@ fn member_versions(facts: &Facts) -> impl Iterator<Item = Option<u8>> {
         if facts.routing.awaits_protocol() {
             return facts.peers.speaks(node).or_else(|| facts.config.initial_versions.get(&node).copied());
         }
-        facts.peers.speaks(node).filter(|_| facts.answers(node))
+        if facts.answers(node) { facts.peers.speaks(node) } else { None }
     })
 }
 

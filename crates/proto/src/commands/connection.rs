@@ -94,6 +94,14 @@ pub(super) const ROWS: &[Row] = &[
     .docs("connection", "7.2.0", "Sets whether the connection's reads count as uses for eviction.")
     .syntax("(ON | OFF)"),
     Row::new(
+        "client|order",
+        3,
+        &["noscript", "loading", "stale"],
+        Family::Connection(ConnectionCommand::ClientOrder),
+    )
+    .docs("connection", "quartet", "Sets whether the connection's commands keep their order across slots.")
+    .syntax("(ALL | SLOT)"),
+    Row::new(
         "client|pause",
         -3,
         &["admin", "noscript", "loading", "stale"],

@@ -51,6 +51,8 @@ pub enum ConnectionCommand {
     ClientNoEvict,
     /// `CLIENT NO-TOUCH`.
     ClientNoTouch,
+    /// `CLIENT ORDER`.
+    ClientOrder,
     /// `CLIENT PAUSE`.
     ClientPause,
     /// `CLIENT REPLY`.

@@ -35,7 +35,7 @@ pub fn step_of(protocol: u8, step: Step) -> Step {
     match step {
         Step::Read(read) => Step::Read(read_of(protocol, read)),
         Step::Write(write) => Step::Write(write_of(protocol, write)),
-        Step::Publish(_) => step,
+        Step::Publish(_) | Step::RequestId(_) => step,
     }
 }
 

@@ -6,7 +6,7 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, NodeId};
-use crate::log::entry::ChannelPosition;
+use crate::log::entry::{ChannelPosition, ClientRequestId};
 use crate::log::tentative::Dots;
 use crate::ops::{Step, Watch, Write};
 use crate::peer::subscribers::Publication;
@@ -185,6 +185,14 @@ impl SubBatch {
     /// Its writes, in the order in which they are applied.
     pub fn writes(&self) -> impl Iterator<Item = &Write> {
         self.effects.iter().map(|effect| &effect.write).chain(self.steps.iter().filter_map(Step::as_write))
+    }
+
+    /// The writes that have request IDs, with their indexes among the steps.
+    pub fn identified_writes(&self) -> impl Iterator<Item = (usize, &Write, &ClientRequestId)> {
+        self.steps.windows(2).enumerate().filter_map(|(index, pair)| match pair {
+            [Step::Write(write), Step::RequestId(id)] => Some((index, write, id)),
+            _ => None,
+        })
     }
 
     /// The approximate size in bytes.

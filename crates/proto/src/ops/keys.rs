@@ -8,6 +8,7 @@ use super::scope::{ReadScope, WriteScope};
 use super::strings::Condition;
 use super::weight::all;
 use crate::ids::Slot;
+use crate::log::entry::ClientRequestId;
 use crate::log::upload::UploadedWrite;
 use crate::time::ClockLead;
 use crate::values::database::Database;
@@ -241,6 +242,9 @@ pub enum KeyRead {
     Items { keys: Vec<Bytes>, part: ItemPart },
     /// OBJECT ENCODING.
     Encoding { key: Bytes },
+    /// No client sends this. Its version is that in the reply which is stored for a write of this
+    /// key, or zero.
+    RepliedVersion { key: Bytes, id: ClientRequestId },
 }
 
 impl KeyRead {
@@ -254,6 +258,7 @@ impl KeyRead {
             | KeyRead::Object { key, .. }
             | KeyRead::Encoding { key }
             | KeyRead::MemoryUsage { key }
+            | KeyRead::RepliedVersion { key, .. }
             | KeyRead::Conflicts { key } => ReadScope::one(key),
             KeyRead::Count
             | KeyRead::Keys { .. }
@@ -273,6 +278,7 @@ impl KeyRead {
             | KeyRead::Object { key, .. }
             | KeyRead::Encoding { key }
             | KeyRead::MemoryUsage { key }
+            | KeyRead::RepliedVersion { key, .. }
             | KeyRead::Conflicts { key } => key.len(),
             KeyRead::Keys { pattern } | KeyRead::Database { read: KeySpaceRead::Keys { pattern }, .. } => {
                 pattern.len()
@@ -291,7 +297,10 @@ impl KeyRead {
 
     pub(super) fn has_small_reply(&self) -> bool {
         match self {
-            KeyRead::Exists { .. } | KeyRead::Type { .. } | KeyRead::Ttl { .. } => true,
+            KeyRead::Exists { .. }
+            | KeyRead::Type { .. }
+            | KeyRead::Ttl { .. }
+            | KeyRead::RepliedVersion { .. } => true,
             KeyRead::Object { .. }
             | KeyRead::MemoryUsage { .. }
             | KeyRead::Count

@@ -176,17 +176,6 @@ impl Write {
             _ => None,
         }
     }
-
-    /// Whether applications commonly use this write to announce data that they have just written:
-    /// a push, `XADD` or `ZADD`.
-    pub fn announces(&self) -> bool {
-        matches!(
-            self,
-            Write::List(ListWrite::Push { .. })
-                | Write::Stream(StreamWrite::Add { .. })
-                | Write::SortedSet(SortedSetWrite::Add { .. })
-        )
-    }
 }
 
 impl Read {

@@ -18,7 +18,7 @@ impl Command {
             Command::Across(across) => match &across.step {
                 Step::Read(read) => read.has_small_reply(),
                 Step::Write(write) => write.has_small_reply(),
-                Step::Publish(_) => true,
+                Step::Publish(_) | Step::RequestId(_) => true,
             },
             Command::Transaction { commands, .. } => commands.iter().all(Command::has_small_reply),
             other => matches!(

@@ -114,7 +114,7 @@ pub fn keys_of_step(step: &Step) -> Option<Vec<&Bytes>> {
     match step {
         Step::Read(read) => keys_of_read(read),
         Step::Write(write) => keys_of_write(write),
-        Step::Publish(_) => Some(Vec::new()),
+        Step::Publish(_) | Step::RequestId(_) => Some(Vec::new()),
     }
 }
 

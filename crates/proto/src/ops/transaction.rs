@@ -5,6 +5,7 @@
 
 use super::{Read, SelectionRead, SelectionWrite, SortQuery, StreamRead, StreamWrite, Write};
 use crate::hlc::Timestamp;
+use crate::log::entry::ClientRequestId;
 use crate::peer::subscribers::Publication;
 use crate::values::reply::Reply;
 use bytes::Bytes;
@@ -31,6 +32,9 @@ pub enum Step {
     /// Changes nothing. The leader sends the message after the transaction has taken effect. The
     /// reply is 0 on every replica, and the frontend replaces it by the number of subscribers.
     Publish(Publication),
+    /// Only in a sub-batch: the request ID of the write before it, under which the shard stores
+    /// that write's reply. Its own reply is [`Step::REPEATED_ID`] unless the ID is certainly new.
+    RequestId(ClientRequestId),
 }
 
 /// The result of a script.
@@ -62,6 +66,9 @@ impl Watch {
 }
 
 impl Step {
+    /// The reply in a vote to a `RequestId` that the shard may have seen.
+    pub const REPEATED_ID: Reply = Reply::Int(1);
+
     /// The keys, if it is a `DESCRIBE`, whose reply shows their versions.
     pub fn described_keys(&self) -> Option<&[Bytes]> {
         match self {
@@ -97,6 +104,7 @@ impl Step {
             Step::Read(read) => read.weight_bytes(),
             Step::Write(write) => write.weight_bytes(),
             Step::Publish(publication) => 64 + publication.channel.len() + publication.message.len(),
+            Step::RequestId(id) => 24 + id.client.len(),
         }
     }
 
@@ -116,7 +124,7 @@ impl Step {
         match self {
             Step::Read(read) => Step::Read(read.seeded(seed)),
             Step::Write(write) => Step::Write(write.seeded(seed)),
-            publish => publish,
+            other => other,
         }
     }
 }
@@ -126,7 +134,7 @@ impl Transaction {
     pub fn writes(&self) -> impl Iterator<Item = &Write> {
         self.steps.iter().filter_map(|step| match step {
             Step::Write(write) => Some(write),
-            Step::Read(_) | Step::Publish(_) => None,
+            Step::Read(_) | Step::Publish(_) | Step::RequestId(_) => None,
         })
     }
 

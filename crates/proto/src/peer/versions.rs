@@ -46,6 +46,8 @@ impl Versions {
     pub const DEFERRED_REPLIES: u8 = 17;
     /// The first version with `SelectionRead::Encoded`.
     pub const ENCODED_LISTINGS: u8 = 17;
+    /// The first version with `Step::RequestId` and `KeyRead::RepliedVersion`.
+    pub const BATCHED_REQUEST_IDS: u8 = 17;
 
     // Every peer supports the following versions. Logs may have entries from before them, and those
     // keep their effect.

@@ -408,10 +408,8 @@ pub struct Request {
     pub acks: Option<u8>,
     /// The request ID of an idempotent write. The coordinator rejects it for cross-shard commands.
     pub client: Option<ClientRequestId>,
-    /// Whether a strong write must not become visible before the earlier writes of its connection,
-    /// whichever shards they are in. Otherwise that holds only within a shard, and for a write that
-    /// announces data ([`Write::announces`]).
-    pub orders_writes: bool,
+    /// Whether it follows the earlier requests of its connection only within each slot.
+    pub is_ordered_by_slot: bool,
     /// Whether it counts as a use of its keys for eviction.
     pub touches: bool,
     /// Whether its client needs to know which keys its scripts read (`Achieved::script_reads`).
@@ -441,7 +439,7 @@ impl Request {
             level_chosen: false,
             acks: None,
             client: None,
-            orders_writes: false,
+            is_ordered_by_slot: false,
             touches: true,
             lists_reads: false,
             lists_calls: None,

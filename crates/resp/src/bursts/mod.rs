@@ -64,6 +64,7 @@ pub(crate) fn admits(
         version: _,
         consistency: _,
         is_no_touch: _,
+        is_ordered_by_slot: _,
         // These do not affect a read.
         name: _,
         library: _,

@@ -1,16 +1,16 @@
 //! CONFIG for the settings that apply to the whole cluster: its name, keyspace notifications,
-//! eviction and `node_scope`.
+//! eviction, `node_scope` and `order`.
 //!
 //! They are stored in the cluster metadata, and those of one command change in one step. The client
 //! gets its reply once every reachable node has them.
 
-use super::node_scope;
+use super::{node_scope, order};
 use crate::limits::MAX_CLUSTER_NAME_BYTES;
 use crate::node_wide::relayed::Caller;
 use crate::security::Security;
 use crate::state::settings::{DUPLICATE, rejection};
 use bytes::Bytes;
-use metadata::state::Change;
+use metadata::state::{Change, PIPELINE_ORDER_SETTING};
 use node::Core;
 use proto::peer::eviction;
 use proto::request::key_events;
@@ -30,9 +30,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const CLUSTER_NAME: &str = "cluster-name";
 
 /// The settings, with their defaults. The metadata stores only other values.
-const SETTINGS: [(&str, &str); 7] = [
+const SETTINGS: [(&str, &str); 8] = [
     (node_scope::SETTING, "no"),
     (CLUSTER_NAME, ""),
+    (PIPELINE_ORDER_SETTING, "all"),
     (eviction::MAXMEMORY, "0"),
     (eviction::DATABASES, ""),
     (eviction::POLICY, eviction::NO_EVICTION),
@@ -120,6 +121,11 @@ fn parse(pairs: &[Bytes]) -> Result<Vec<(String, String)>, Reply> {
                 b"yes" => Ok("yes".to_owned()),
                 b"no" => Ok(String::new()),
                 _ => Err("argument must be 'yes' or 'no'".to_owned()),
+            },
+            PIPELINE_ORDER_SETTING => match order::parse(value) {
+                Some(true) => Ok("slot".to_owned()),
+                Some(false) => Ok(String::new()),
+                None => Err("argument must be 'all' or 'slot'".to_owned()),
             },
             CLUSTER_NAME => parse_cluster_name(value),
             key_events::SETTING => KeyEvents::parse(value)

@@ -73,6 +73,7 @@ pub(crate) fn run(
         // Clients are never evicted to free memory for data.
         ConnectionCommand::ClientNoEvict => switch(&mut false, &argv[2]),
         ConnectionCommand::ClientNoTouch => switch(&mut connection.session_mut().is_no_touch, &argv[2]),
+        ConnectionCommand::ClientOrder => super::order::choose(connection, &argv[2]),
         ConnectionCommand::ClientReply => return client_reply(connection, &argv[2]),
         ConnectionCommand::ClientKill
         | ConnectionCommand::ClientPause

@@ -5,7 +5,7 @@
 //! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`, `debug`.
 //! * Data: `transactions` with `deferred` and `rollback`, `with_multi`, `scripts`, `functions`,
 //!   `pubsub`, `dump_restore`, `change_log`.
-//! * How far a command reaches: `cluster_wide`, `node_scope`.
+//! * How far a command reaches: `cluster_wide`, `node_scope`, `order`.
 //! * Users: `acl`, `user_changes`.
 //! * QUARTET subcommands: `admin`, `backup`, `members`, `recovery`.
 
@@ -29,6 +29,7 @@ pub(crate) mod memory;
 pub(super) mod migration;
 pub(super) mod monitor;
 pub(super) mod node_scope;
+pub(super) mod order;
 pub(super) mod own_replies;
 pub(super) mod pause;
 pub(super) mod pubsub;

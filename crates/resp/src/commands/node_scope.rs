@@ -22,15 +22,19 @@ use storage::state::Cursor;
 
 pub(crate) const SETTING: &str = "cluster-node-scope";
 
-/// Whether the setting is on and concerns this connection. Quartet's own clients ask only one node.
-/// They have a name, or have sent `SESSION RESUME`.
+/// Whether the setting is on and concerns this connection.
 pub(crate) fn applies(connection: &Connection, core: &Core) -> bool {
+    concerns(connection) && core.metadata().settings.get(SETTING).is_some_and(|value| value == "yes")
+}
+
+/// Whether a connection may be that of a cluster client. Quartet's own clients ask only one node.
+/// They have a name, or have sent `SESSION RESUME`.
+pub(crate) fn concerns(connection: &Connection) -> bool {
     let port = connection.peer().port;
     port.mode == Mode::Cluster
         && port.consistency.ladder.is_none()
         && connection.usage() != Usage::Session
         && connection.session().name != OWN_CLIENT_NAME
-        && core.metadata().settings.get(SETTING).is_some_and(|value| value == "yes")
 }
 
 /// The numbers of this node's shards; none if it is not a primary in `CLUSTER SLOTS`.

@@ -32,6 +32,7 @@ use std::sync::Arc;
 struct Settings {
     version: Version,
     is_no_touch: bool,
+    is_ordered_by_slot: Option<bool>,
     name: Bytes,
     library: Bytes,
     library_version: Bytes,
@@ -50,6 +51,7 @@ impl Settings {
         let Session {
             version,
             is_no_touch,
+            is_ordered_by_slot,
             ref name,
             ref library,
             ref library_version,
@@ -68,6 +70,7 @@ impl Settings {
         Settings {
             version,
             is_no_touch,
+            is_ordered_by_slot,
             name: name.clone(),
             library: library.clone(),
             library_version: library_version.clone(),
@@ -83,6 +86,7 @@ impl Settings {
     fn restore(self, session: &mut Session) {
         session.version = self.version;
         session.is_no_touch = self.is_no_touch;
+        session.is_ordered_by_slot = self.is_ordered_by_slot;
         session.name = self.name;
         session.library = self.library;
         session.library_version = self.library_version;

@@ -3,8 +3,7 @@
 //! Some clients detect a cluster and then apply Redis Cluster's restrictions themselves: one slot
 //! per command, and only database 0. On this port, every reply that reveals the mode is that of a
 //! Redis without cluster support. This file has the cluster commands and CONFIG GET; INFO and HELLO
-//! read the connection's [`Port`]. Its requests also keep the order of their writes across shards
-//! (`Request::orders_writes`).
+//! read the connection's [`Port`].
 
 use crate::Port;
 use bytes::Bytes;

@@ -34,6 +34,8 @@ pub(crate) struct Session {
     pub users_generation: u64,
     /// CLIENT NO-TOUCH.
     pub is_no_touch: bool,
+    /// CLIENT ORDER, if it has sent that.
+    pub is_ordered_by_slot: Option<bool>,
     /// CLIENT SETNAME.
     pub name: Bytes,
     /// CLIENT SETINFO LIB-NAME.

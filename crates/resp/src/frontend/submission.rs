@@ -6,7 +6,7 @@ use crate::bursts::{self, Series};
 use crate::commands::migration::on_record;
 use crate::commands::scripts::ScriptStep;
 use crate::commands::transactions::Queued;
-use crate::commands::{change_log, node_scope, scripts, with_multi};
+use crate::commands::{change_log, node_scope, order, scripts, with_multi};
 use crate::connection::dispatch::{CommandMeta, Dispatch, Planned};
 use crate::connection::pipeline::{Pending, ReplyTransform};
 use crate::connection::replies::class_of;
@@ -56,7 +56,7 @@ impl RespFrontend {
         connection.note_command(meta.row, now.mono);
         self.shared.statistics.count_command();
         connection.fill(&mut parsed.request, now.mono);
-        prepare(&mut parsed.request, connection, row);
+        prepare(&mut parsed.request, connection, row, core);
         let is_encoded = encode_listing(parsed, connection, core);
         if let Some(found) =
             core.read_in_burst(connection.id(), connection.pipeline().next_request(), &parsed.request)
@@ -314,7 +314,7 @@ impl RespFrontend {
             account.sign(&mut parsed.request);
         }
         add_fingerprint(&mut parsed.request, core);
-        prepare(&mut parsed.request, connection, &table()[meta.row]);
+        prepare(&mut parsed.request, connection, &table()[meta.row], core);
         let shape = replies::ReplyShape { meta: parsed.meta, level_chosen: parsed.request.level_chosen };
         let since = match parsed.request.deadline_ms {
             None => meta.arrived.max(core.last_busy()),
@@ -363,8 +363,8 @@ fn encode_listing(parsed: &mut ParsedRequest, connection: &Connection, core: &Co
 
 /// Completes a request for the core. `row` is the client's command.
 #[inline]
-fn prepare(request: &mut Request, connection: &Connection, row: &Row) {
-    request.orders_writes = connection.peer().port.is_standalone();
+fn prepare(request: &mut Request, connection: &Connection, row: &Row, core: &Core) {
+    request.is_ordered_by_slot = order::is_by_slot(connection, core);
     request.touches = match row.name {
         "touch" => true,
         "exists" => false,

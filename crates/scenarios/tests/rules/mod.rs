@@ -13,6 +13,7 @@ mod large_values;
 mod late_renewals;
 pub(crate) mod locks;
 mod offline;
+mod order;
 mod replaced_origin;
 mod retried_writes;
 mod returns;

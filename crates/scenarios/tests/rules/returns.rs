@@ -63,10 +63,9 @@ fn a_read_is_repeated_with_the_write_before_it() {
 }
 
 #[test]
-fn a_script_holds_back_other_shards_unless_it_has_always_stayed() {
-    let by_name =
-        |orders_writes| Request { orders_writes, ..Request::new(script("a", "GET {a}name;INCR ?")) };
-    let run = |has_stayed: bool, orders_writes: bool| {
+fn a_script_that_leaves_its_shard_keeps_its_place_unless_the_order_is_by_slot() {
+    let by_name = || Request::new(script("a", "GET {a}name;INCR ?"));
+    let run = |has_stayed: bool, is_ordered_by_slot: bool| {
         let mut cluster = each_leads_its_shard(Planted::Nothing);
         let in_shard = |is_home: bool| {
             let mut numbers = (1..).map(|number: u32| number.to_string());
@@ -79,17 +78,18 @@ fn a_script_holds_back_other_shards_unless_it_has_always_stayed() {
         };
         if has_stayed {
             name(&near, &mut cluster);
-            let sent = send_all(&mut cluster, [by_name(false)]);
+            let sent = send_all(&mut cluster, [by_name()]);
             assert_eq!(replies(&mut cluster, sent), [Some(Reply::Int(1))]);
         }
         name(&far, &mut cluster);
-        let sent = send_all(&mut cluster, [by_name(orders_writes), request(&format!("GET {far}"))]);
+        let pipeline = [by_name(), request(&format!("GET {far}"))];
+        let sent = send_all(&mut cluster, pipeline.map(|body| Request { is_ordered_by_slot, ..body }));
         replies(&mut cluster, sent)
     };
     let in_order = [Some(Reply::Int(1)), Some(text("1"))];
     assert_eq!(run(false, false), in_order);
-    assert_eq!(run(true, true), in_order);
-    assert_eq!(run(true, false), [None, Some(Reply::Nil)], "it fails rather than follow the read");
+    assert_eq!(run(true, false), in_order);
+    assert_eq!(run(true, true), [Some(Reply::Int(1)), Some(Reply::Nil)]);
 }
 
 #[test]

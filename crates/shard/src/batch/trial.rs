@@ -8,6 +8,7 @@
 //! could make a difference, the trial run is repeated, and its result replaces the keys.
 
 use super::PreparedSubBatch;
+use crate::client_writes::done;
 use crate::limits::{MAX_BATCH_REPLY_BYTES, MAX_VOTE_REPLY_BYTES};
 use crate::{ShardMachine, arbitration, query};
 use bytes::Bytes;
@@ -21,12 +22,14 @@ use proto::log::batch::{Effect, LimitFraction, SubBatchRejection, Vote};
 use proto::log::tentative::Dots;
 use proto::ops::{
     HashRead, KeyRead, KeyWrite, Read, Step, StringWrite, Watch, Write, keys_of_read, keys_of_write,
+    single_key,
 };
 use proto::request::timing::ExecutionClock;
 use proto::scaling::Limit;
 use proto::values::database::Database;
 use proto::values::reply::Reply;
 use proto::watch::ItemSummary;
+use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, ItemRef, ShardState};
 
 /// A trial run in progress.
@@ -196,6 +199,7 @@ impl ShardMachine {
         let is_exact = !self.state.rules().has_legacy_aborts();
         let mut trial = Trial::new(self, prepared);
         let mut bytes = 0;
+        let mut ids = BTreeSet::new();
         for effect in &prepared.sub_batch.effects {
             trial.effect(effect);
         }
@@ -209,6 +213,11 @@ impl ShardMachine {
                 Step::Write(write) => Some(trial.write(write)),
                 Step::Read(read) => (!vote.is_truncated).then(|| trial.read(read)),
                 Step::Publish(_) => Some(Reply::Int(0)),
+                Step::RequestId(id) => {
+                    let is_new = self.dedup.ids.stays_new(id, &ids) && ids.insert(id.clone());
+                    let is_new = is_new || self.arbitration.planted.is(Planted::BatchedIdUnchecked);
+                    Some(if is_new { Reply::Int(0) } else { Step::REPEATED_ID })
+                }
             };
             vote.executions.push(timer.stop());
             if let Some(error) = reply.take_if(|reply| is_exact && reply.is_abort()) {
@@ -260,13 +269,19 @@ impl ShardMachine {
         let sub_batch = &prepared.sub_batch;
         let time_matters =
             !prepared.saved.is_empty() || sub_batch.writes().any(|write| footprint(write).depends_on_time);
+        let has_id = |index: usize| matches!(sub_batch.steps.get(index + 1), Some(Step::RequestId(_)));
+        let writes =
+            || sub_batch.steps.iter().enumerate().filter_map(|(index, step)| Some((index, step.as_write()?)));
+        // The clients have the replies of the trial run.
+        let mut replies = BTreeMap::new();
         let scratch = (time_matters && !self.arbitration.planted.is(Planted::LockedKeyExpires)).then(|| {
             let mut trial = Trial::new(self, prepared);
             for effect in &sub_batch.effects {
                 trial.effect(effect);
             }
-            for write in sub_batch.steps.iter().filter_map(Step::as_write) {
-                trial.write(write);
+            for (index, write) in writes() {
+                let reply = trial.write(write);
+                replies.extend(has_id(index).then_some((index, reply)));
             }
             trial.scratch
         });
@@ -277,15 +292,26 @@ impl ShardMachine {
             let effects = sub_batch.effects.iter().flat_map(|effect| arbitration::keys_of(&effect.write));
             self.arbitration.inherit(&sub_batch.sources, &effects.collect::<Vec<_>>(), &self.state, at);
         }
-        for step in &sub_batch.steps {
-            if let Step::Write(write) = step {
-                self.apply_write(at, write, &mut Dots::default());
+        let mut results = Vec::new();
+        for (index, write) in writes() {
+            let applied = self.apply_write(at, write, &mut Dots::default());
+            results.extend(has_id(index).then_some(applied));
+        }
+        if let Some(scratch) = &scratch {
+            for key in written_keys(prepared) {
+                self.install(at, key, scratch);
             }
         }
-        if let Some(scratch) = scratch {
-            for key in written_keys(prepared) {
-                self.install(at, key, &scratch);
+        for ((index, write, id), applied) in sub_batch.identified_writes().zip(results) {
+            let version = match single_key(write) {
+                Some(key) if scratch.is_some() => self.state.version_of(key),
+                _ => applied.version,
+            };
+            let reply = replies.remove(&index).unwrap_or(applied.reply);
+            if !self.arbitration.planted.is(Planted::BatchedIdNotStored) {
+                self.dedup.ids.remember(id, done(reply, version, at), at);
             }
+            self.independent_replies.record(at, false);
         }
     }
 

@@ -243,6 +243,12 @@ impl ShardMachine {
         if let (Some(sub_batch), LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }) =
             (self.batches.prepared(), entry)
         {
+            for (_, write, id) in sub_batch.sub_batch.identified_writes() {
+                let key = keys_of(write).first().copied();
+                if let Some(earlier) = taken.iter_mut().find(|earlier| Some(&earlier.key) == key) {
+                    earlier.id = Some(versions.hash_of_id(id));
+                }
+            }
             slots.extend(sub_batch.saved.keys().map(|key| slot_of(key)));
             locked.extend(sub_batch.locks.named().iter().filter(|key| self.original(key).is_some()).cloned());
         }

@@ -111,6 +111,11 @@ impl Contents {
         let decoded = if data.is_empty() { None } else { postcard::from_bytes::<LogEntry>(data).ok() };
         self.moved.insert(entry.group);
         let checks_streams = !self.has_any_command;
+        if entry.fresh
+            && let Some(decoded) = &decoded
+        {
+            shard.ids.follow_batches(decoded);
+        }
         match (decoded, entry.decision) {
             (Some(LogEntry::Write { client, action, .. }), _) if entry.fresh => {
                 if let Some(id) = &client {

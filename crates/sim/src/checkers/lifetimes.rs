@@ -457,6 +457,11 @@ impl Lifetimes {
         if matches!(decoded, Some(LogEntry::Quota { .. })) {
             self.quotas += u32::from(!std::mem::replace(&mut shard.ids.has_quota, true));
         }
+        if entry.fresh
+            && let Some(decoded) = &decoded
+        {
+            shard.ids.follow_batches(decoded);
+        }
         let mut may_mistake_id = false;
         let mut is_reused = false;
         let (attempt, writes): (Attempt, Vec<&Write>) = match (&decoded, entry.decision) {

@@ -22,6 +22,8 @@ pub(super) struct LostReplies {
     /// When each shard got the rules of protocol 17.
     since: BTreeMap<GroupId, Timestamp>,
     first_attempts: BTreeMap<(GroupId, ClientRequestId), Timestamp>,
+    /// The request IDs in each shard's newest sub-batch.
+    prepared: BTreeMap<GroupId, Vec<ClientRequestId>>,
     /// Each key's retries, with the times of their first attempts.
     retries: BTreeMap<Bytes, BTreeSet<(Timestamp, Dot)>>,
 }
@@ -38,6 +40,15 @@ impl LostReplies {
             }
             LogEntry::Write { client: Some(id), .. } if entry.fresh => {
                 self.first_attempts.entry((entry.group, id.clone())).or_insert(entry.at);
+            }
+            LogEntry::BatchPrepare { sub_batch, .. } if entry.fresh && sub_batch.chunk.is_none() => {
+                self.prepared
+                    .insert(entry.group, sub_batch.identified_writes().map(|(.., id)| id.clone()).collect());
+            }
+            LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. } if entry.fresh => {
+                for id in self.prepared.remove(&entry.group).unwrap_or_default() {
+                    self.first_attempts.entry((entry.group, id)).or_insert(entry.at);
+                }
             }
             LogEntry::Tentative { operation, .. } => {
                 self.note_attempt(entry, operation);

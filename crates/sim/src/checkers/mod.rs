@@ -12,7 +12,7 @@
 //!   `single_origin`, which read the `resolved` writes. Last of all, on slow links: `traffic`.
 //! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`. `commit_times`
 //!   prepares it for them.
-//! * On the replies of actors: `contract`.
+//! * On the replies of actors: `contract`. On pipelines across shards: `connection_order`.
 //! * `excuses`: the reasons for which any check may skip or accept a case.
 //!
 //! Invariant: checking does not change the run.
@@ -21,6 +21,7 @@ pub(crate) mod availability;
 mod bookkeeping;
 
 mod commit_times;
+pub(crate) mod connection_order;
 mod contents;
 pub(crate) mod contract;
 mod convergence;
@@ -108,6 +109,7 @@ pub struct Checkers {
     pub(crate) watched_changes: u64,
     pub(crate) replayed_shards: u64,
     availability: Option<availability::Availability>,
+    burst_bytes: u64,
 }
 
 /// How much was checked. A run in which one of these stays 0 proves less than it seems.
@@ -156,6 +158,7 @@ impl Checkers {
             watched_changes: 0,
             replayed_shards: 0,
             availability: None,
+            burst_bytes: 0,
         }
     }
 
@@ -282,6 +285,12 @@ impl Checkers {
 }
 
 impl World {
+    /// Lets the WALs hold this many more bytes, which clients write faster than any snapshot
+    /// follows.
+    pub fn expect_write_burst(&mut self, bytes: u64) {
+        self.checkers.burst_bytes = bytes;
+    }
+
     /// Checks a node that has just stepped.
     pub(crate) fn check_node(&mut self, node: usize) {
         let now = self.now();
@@ -293,7 +302,7 @@ impl World {
         seen = seen.and_then(|()| self.checkers.users.look(node, &core.node));
         // A scripted node may have a large limit, and as much data in its snapshots and its WAL.
         let data_bytes = core.node.first().memory_limit_bytes().unwrap_or(0);
-        if machine.disk.bytes() > MAX_DISK_BYTES + data_bytes {
+        if machine.disk.bytes() > MAX_DISK_BYTES + data_bytes + self.checkers.burst_bytes {
             seen = Err(Failure::safety(
                 "disks stay bounded",
                 format!("node {} uses {} bytes", id_of(node), machine.disk.bytes()),

@@ -1,9 +1,9 @@
 //! Checks pipeline order. On one slot, no strong operation is ordered before one that its
-//! connection sent earlier (`docs/internals/reads.md`, *Sessions*, rule 7). A read shows the
-//! effects of earlier writes and none of later ones.
+//! connection sent earlier (`docs/internals/reads.md`, *The order of a connection*). A read shows
+//! the effects of earlier writes and none of later ones.
 //!
 //! Two pipelined operations are concurrent, so they can be linearizable and still be in the wrong
-//! order. No other checker detects that.
+//! order. This checks each reply of the main workload; `connection_order` covers several slots.
 
 use bytes::Bytes;
 use proto::hlc::Timestamp;
@@ -34,6 +34,7 @@ pub(crate) fn place_of(
     is_first: bool,
     certificate: &Certificate,
     may_be_leased: bool,
+    is_batched: bool,
 ) -> Option<(Slot, Place)> {
     let (slot, access, changed, keys) = match (command, ladder.steps()) {
         (Command::Read { slot, read }, [step]) if step.level == Level::Linearizable => {
@@ -45,7 +46,7 @@ pub(crate) fn place_of(
         _ => return None,
     };
     let keys = keys.into_iter().flatten().cloned().collect();
-    Some((*slot, Place { access, as_of: certificate.as_of, changed, keys, may_be_leased }))
+    Some((*slot, Place { access, as_of: certificate.as_of, changed, keys, may_be_leased, is_batched }))
 }
 
 /// The place of an operation in its shard's log.
@@ -59,11 +60,14 @@ pub(crate) struct Place {
     pub(crate) keys: Vec<Bytes>,
     /// Whether a holder may have served it, whose state is the newest only for these keys.
     pub(crate) may_be_leased: bool,
+    /// Whether it was in a batch, whose operations all have one time.
+    pub(crate) is_batched: bool,
 }
 
 impl Place {
     fn may_follow(&self, earlier: &Place) -> bool {
         match self.access {
+            Access::Write if self.is_batched && earlier.is_batched => earlier.as_of <= self.as_of,
             Access::Write => earlier.as_of < self.as_of,
             Access::Read if self.may_be_leased => {
                 earlier.changed <= self.as_of || !self.keys.iter().any(|key| earlier.keys.contains(key))
@@ -104,7 +108,14 @@ mod tests {
 
     fn at(as_of: u64, access: Access) -> Place {
         let as_of = Timestamp(as_of);
-        Place { access, as_of, changed: as_of, keys: vec![Bytes::from("k")], may_be_leased: false }
+        Place {
+            access,
+            as_of,
+            changed: as_of,
+            keys: vec![Bytes::from("k")],
+            may_be_leased: false,
+            is_batched: false,
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! A model of the request IDs that one shard's log has used. Unlike the shard, it forgets none.
 
 use proto::hlc::Timestamp;
-use proto::log::entry::ClientRequestId;
+use proto::log::entry::{ClientRequestId, LogEntry};
 use proto::log::tentative::{Operation, SupersedeReason};
 use shard::arbitration::Verdict;
 use shard::limits::MAX_REPLIES_PER_CLIENT;
@@ -27,6 +27,8 @@ pub(super) fn is_probable_duplicate(verdict: Verdict, at: Timestamp) -> bool {
 #[derive(Clone, Debug, Default)]
 pub(super) struct UsedIds {
     used: BTreeSet<ClientRequestId>,
+    /// The IDs in the sub-batch that waits for its outcome.
+    prepared: Vec<ClientRequestId>,
     /// Whether the shard has a quota. From then on, an attempt without effect uses its ID too.
     pub(super) has_quota: bool,
 }
@@ -35,6 +37,19 @@ impl UsedIds {
     /// Records a strong write that took effect. Returns whether its ID was new.
     pub(super) fn strong(&mut self, id: &ClientRequestId) -> bool {
         self.used.insert(id.clone())
+    }
+
+    /// Follows an entry about a batch that has had an effect, and ignores any other.
+    pub(super) fn follow_batches(&mut self, entry: &LogEntry) {
+        match entry {
+            LogEntry::BatchPrepare { sub_batch, .. } if sub_batch.chunk.is_none() => {
+                self.prepared = sub_batch.identified_writes().map(|(.., id)| id.clone()).collect();
+            }
+            LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. } => {
+                self.used.extend(self.prepared.drain(..));
+            }
+            _ => {}
+        }
     }
 
     /// Whether a different write was the first with this ID.

@@ -49,9 +49,14 @@ impl Workload {
                 let may_be_leased = self.has_leases
                     && client.connection.is_some_and(|it| id_of(it.node) == certificate.served_by);
                 let Operation { asked, ladder, .. } = &operation;
-                if let Some((slot, place)) =
-                    read_order::place_of(&asked.command, ladder, is_first, &certificate, may_be_leased)
-                {
+                if let Some((slot, place)) = read_order::place_of(
+                    &asked.command,
+                    ladder,
+                    is_first,
+                    &certificate,
+                    may_be_leased,
+                    achieved.is_batched,
+                ) {
                     client.read_order.record(request, slot, place)?;
                 }
                 let records: Vec<&mut Record> = {

@@ -170,6 +170,8 @@ fn start(case: Case) -> (Node, usize) {
 fn check(case: Case) {
     let (mut cluster, node) = start(case);
     let elected = leaders(&mut cluster);
+    // The log has the values of writes, and the replies of scripts and batches.
+    cluster.0.expect_write_burst((case.bytes * case.crowd) as u64);
     let step_bytes = match case.pace {
         Pace::Fast => FAST_STEP_BYTES,
         Pace::Slow => SLOW_STEP_BYTES.div_ceil(case.crowd),
@@ -220,7 +222,12 @@ fn check(case: Case) {
             member.transfer(&mut cluster, member.step_bytes);
         }
     }
-    cluster.pass(2_000);
+    cluster.pass(5_000);
+    if case.pace == Pace::Fast {
+        // With the checker's own allowance, this is the 512 MiB that the manual gives the WAL.
+        cluster.0.expect_write_burst(320 * MIB as u64);
+    }
+    cluster.pass(100);
     assert_eq!(bystander.replies(), format!(":{}", increments + 1), "{case:?}");
     for member in members.iter().filter(|member| member.step_bytes == FAST_STEP_BYTES) {
         let is_done = if case.kind == Kind::Write {
@@ -296,9 +303,7 @@ fn check_every_crowd(kind: Kind) {
         }
         for pace in [Pace::Fast, Pace::Slow, Pace::Stalled] {
             for place in [Place::Leader, Place::Follower, Place::WithoutReplica] {
-                let case = Case { kind, bytes, crowd, pace, place };
-                println!("{case:?}");
-                check(case);
+                check(Case { kind, bytes, crowd, pace, place });
             }
         }
     }

@@ -181,7 +181,7 @@ impl<'a> Filter<'a> {
             Ok(Some(Step::Write(write))) if !depends_on_layout(&write) && !depends_on_server(&write) => {
                 Ok(Action::Run(selected.number(), std::mem::take(words)))
             }
-            Ok(Some(Step::Read(_) | Step::Publish(_))) => Ok(Action::Nothing),
+            Ok(Some(Step::Read(_) | Step::Publish(_) | Step::RequestId(_))) => Ok(Action::Nothing),
             _ => Ok(Action::Repair(selected.number(), std::mem::take(words))),
         }
     }

@@ -355,6 +355,7 @@ impl Tentative {
             certificate: Certificate { version, as_of, served_by: ctx.outbox.me(), execution },
         };
         let dot = last.or(is_tentative.then_some(Dot { origin, number: NOTHING_LOGGED }));
+        let may_be_followed = last.is_some() && self.may_follow_undurable(ctx, request);
         let answer = request.answer(outcome, session.unwrap_or_default(), dot);
         let coordinator = request.coordinator;
         if ctx.facts.planted().is(Planted::OutboxAnsweredBeforeSync) {
@@ -370,6 +371,8 @@ impl Tentative {
             number,
             required_replicas,
             needs_delay: DelayedReplies::is_needed(ctx, id, request),
+            may_be_followed,
+            is_new: true,
             deadline: request.deadline.due(ctx.outbox.excused()),
             coordinator,
             answer,

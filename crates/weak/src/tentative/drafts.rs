@@ -115,7 +115,7 @@ impl<'a> Trial<'a> {
             let reply = match step {
                 Step::Write(write) => self.write(write),
                 Step::Read(read) => self.read(&read),
-                Step::Publish(_) => Reply::Int(0),
+                Step::Publish(_) | Step::RequestId(_) => Reply::Int(0),
             };
             if reply.is_abort() {
                 return reply;

@@ -305,6 +305,8 @@ impl Tentative {
             number,
             required_replicas: 1,
             needs_delay: false,
+            may_be_followed: false,
+            is_new: true,
             deadline: request.deadline.due(ctx.outbox.excused()),
             coordinator,
             answer,

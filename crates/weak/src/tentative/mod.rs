@@ -90,6 +90,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation, LogIndex, NodeId};
 use proto::log::tentative::{Dot, Dots, Operation, Origin};
 use proto::peer::Message;
+use proto::request::session::Session;
 use proto::time::Mono;
 use replicate::WriteBatch;
 use shard::arbitration::KeptValue;
@@ -125,6 +126,10 @@ struct PendingReply {
     number: u64,
     required_replicas: usize,
     needs_delay: bool,
+    /// Whether the next write of its connection may depend on it before it is durable.
+    may_be_followed: bool,
+    /// Whether `report_numbered` has yet to see it.
+    is_new: bool,
     deadline: Mono,
     coordinator: CoordinatorId,
     answer: Message,
@@ -253,6 +258,7 @@ impl Tentative {
             pending: VecDeque::new(),
             sealed: LogIndex(0),
             pending_replies: VecDeque::new(),
+
             delayed_replies: DelayedReplies::default(),
         };
         let mut numbers = (0, Timestamp::ZERO);
@@ -403,6 +409,20 @@ impl Tentative {
     /// This node's origin with its newest durable number.
     pub fn own(&self) -> Dot {
         Dot { origin: self.origin, number: self.durable }
+    }
+
+    /// Reports the pipelined causal writes that have got their dots since the last call, newest
+    /// first: the number of each one's forward, and its session. They are not durable yet.
+    #[inline]
+    pub fn report_numbered(&mut self, mut report: impl FnMut(u64, &Session)) {
+        for reply in self.pending_replies.iter_mut().rev().take_while(|reply| reply.is_new) {
+            reply.is_new = false;
+            if reply.may_be_followed
+                && let Message::TentativeReply { id, session, .. } = &reply.answer
+            {
+                report(*id, session);
+            }
+        }
     }
 
     /// The state of a shard; `None` if this node does not replicate it.

@@ -174,9 +174,12 @@ impl Tentative {
             if is_wait_query(&request.what) && !lists_origins_of(machine, &session.dots) {
                 return Err(MissingDependency::Operations);
             }
-            if waits
-                && let Err(missing) = self.check_writes(id, machine, lens.as_ref(), self.own(), &session.dots)
-            {
+            let own = if self.may_follow_undurable(ctx, request) {
+                Dot { origin: self.origin, number: self.newest }
+            } else {
+                self.own()
+            };
+            if waits && let Err(missing) = self.check_writes(id, machine, lens.as_ref(), own, &session.dots) {
                 let resolved = fold_limit.map(|_| self.watermarks.fold(&mut session.dots.clone()));
                 return Err(resolved.filter(|at| *at > safe).map_or(missing, MissingDependency::Time));
             }
@@ -191,6 +194,12 @@ impl Tentative {
             && lens.is_none()
             && request.shows_tentative_writes();
         served
+    }
+
+    /// Whether a request is a pipelined causal write, which may depend on one that is not durable
+    /// yet. It follows that in the journal. The records of several workers have no such order.
+    pub(super) fn may_follow_undurable(&self, ctx: &TentativeContext<'_>, request: &WeakRequest) -> bool {
+        self.layout.is_alone() && request.may_be_pipelined(ctx)
     }
 
     /// Serves a request whose session has its dependencies here.

@@ -4,7 +4,7 @@
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::request::level::Level;
-use proto::request::outcome::{Certificate, Lookups};
+use proto::request::outcome::{Achieved, Certificate, Lookups, Outcome};
 use proto::values::reply::Reply;
 
 /// The parameters of a fast-path read, other than its keys.
@@ -39,4 +39,14 @@ pub struct DirectReadResult {
     pub age_ms: u64,
     /// Hits and misses, for the statistics.
     pub lookups: Lookups,
+}
+
+impl DirectReadResult {
+    /// The parts of the reply to its client.
+    #[inline]
+    pub fn into_answer(self, token: Option<String>) -> (Outcome, Achieved) {
+        let DirectReadResult { reply, certificate, level, age_ms, safe, .. } = self;
+        let safe = if level == Level::Sequential { safe } else { Timestamp::ZERO };
+        (Outcome::Done { reply, certificate }, Achieved { level, age_ms, safe, token, ..Achieved::default() })
+    }
 }

@@ -158,7 +158,7 @@ impl Options {
             level_chosen: self.ladder.is_some(),
             acks: self.acks,
             client: self.client.clone(),
-            orders_writes: false,
+            is_ordered_by_slot: false,
         }
     }
 

@@ -186,6 +186,9 @@ impl Shard {
                 self.unsure.insert(after.key.clone(), entry.at);
             }
         }
+        if entry.fresh {
+            self.ids.follow_batches(decoded);
+        }
         match (decoded, entry.decision) {
             (LogEntry::Write { client, action, .. }, _) if entry.fresh => {
                 if let Some(id) = client {

@@ -511,9 +511,10 @@ impl Chooser {
             return Ok(ReplyMeaning::Succeeded);
         }
         let Some(record) = records.first_mut() else { return Ok(ReplyMeaning::Succeeded) };
-        // A batch reports no versions. A write is ordered at the commit time
-        // (`checkers::commit_times`).
-        record.version = if achieved.is_batched {
+        // What a batch has written is ordered at its commit time (`checkers::commit_times`). It
+        // reports an earlier version only for a write with a request ID that has changed nothing.
+        let is_earlier = (1..certificate.as_of.0).contains(&certificate.version.0);
+        record.version = if achieved.is_batched && !is_earlier {
             asked.is_write().then_some(certificate.as_of.0)
         } else {
             Some(certificate.version.0)

@@ -17,7 +17,7 @@ use crate::world::random::Random;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_DEADLINE_MS;
 use proto::request::error::ErrorKind;
-use proto::request::outcome::Outcome;
+use proto::request::outcome::{Certificate, Outcome};
 use proto::values::reply::Reply;
 use resp::Port;
 use std::cell::RefMut;
@@ -29,14 +29,13 @@ const VALID: &str = "replies are valid";
 struct Connection {
     node: usize,
     socket: SocketId,
-    is_standalone: bool,
 }
 
 /// A request that has succeeded.
 struct Answered {
     request: Pending,
     replies: Vec<Reply>,
-    as_of: Timestamp,
+    certificate: Certificate,
 }
 
 /// One of the clients.
@@ -81,14 +80,24 @@ impl Transactor {
         self.connection().node
     }
 
-    /// Whether it is connected to the standalone port.
-    pub(super) fn is_standalone(&self) -> bool {
-        self.connection().is_standalone
+    /// Whether the connection with which its turn began is still open.
+    pub(super) fn is_connected(&self) -> bool {
+        self.connection.is_some()
+    }
+
+    /// A number that no other connection has.
+    pub(super) fn connection_number(&self) -> u64 {
+        self.connection().socket.0
+    }
+
+    /// The version in its last successful reply.
+    pub(super) fn version(&self) -> Timestamp {
+        self.last.as_ref().expect("a request has succeeded").certificate.version
     }
 
     /// The time of its last successful reply.
     pub(super) fn as_of(&self) -> Timestamp {
-        self.last.as_ref().expect("a request has succeeded").as_of
+        self.last.as_ref().expect("a request has succeeded").certificate.as_of
     }
 
     /// Draws one of the strong levels.
@@ -175,7 +184,7 @@ impl Transactor {
         match outcome {
             Outcome::Done { reply, certificate } => {
                 let replies = if let Reply::Array(replies) = reply { replies } else { vec![reply] };
-                self.last = Some(Answered { request, replies: replies.clone(), as_of: certificate.as_of });
+                self.last = Some(Answered { request, replies: replies.clone(), certificate });
                 Ok(replies)
             }
             Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown => Err(CallError::Unknown),
@@ -247,10 +256,10 @@ impl Transactor {
 
     /// Leaves a node that does not serve.
     async fn review_connection(&mut self) {
-        // The first client sends the pipelines, whose order depends on its port.
-        let changes_port = self.number == 0 && self.raw.has_faults().await && self.random().chance(1, 16);
-        let Some(Connection { node, socket, .. }) = self.connection else { return };
-        if !self.raw.is_serving(node).await || changes_port && self.is_idle() {
+        // The first client also leaves one that does, so that new sessions begin.
+        let moves = self.number == 0 && self.raw.has_faults().await && self.random().chance(1, 16);
+        let Some(Connection { node, socket }) = self.connection else { return };
+        if !self.raw.is_serving(node).await || moves && self.is_idle() {
             self.raw.close(socket).await;
             self.forget_connection();
         }
@@ -267,11 +276,10 @@ impl Transactor {
     async fn connect(&mut self) {
         let nodes = self.all.nodes;
         let first = self.random().index(nodes);
-        let is_standalone = self.random().chance(1, 2);
-        let port = if is_standalone { standalone_port() } else { Port::default() };
+        let port = if self.random().chance(1, 2) { standalone_port() } else { Port::default() };
         for node in (0..nodes).map(|offset| (first + offset) % nodes) {
             if let Some(socket) = self.raw.connect(node, port).await {
-                self.connection = Some(Connection { node, socket, is_standalone });
+                self.connection = Some(Connection { node, socket });
                 return;
             }
         }

@@ -4,14 +4,15 @@
 //! take effect once. Every reply is checked against it, and so are backups and the final state.
 //! A *conductor* lets all clients send requests of one scenario at a time, so that they contend.
 //!
-//! * `counters`, `mirrors`, `moves`, `expiry`, `tally`, `pipelines`, `stamps`, `cache`: the
-//!   scenarios.
+//! * `counters`, `mirrors`, `moves`, `expiry`, `tally`, `pipelines`, `chains`, `stamps`, `cache`:
+//!   the scenarios.
 //! * `client`: turns, connections and requests. `checks`: what the scenarios' checks share.
 //! * `contention`: a final phase without faults, which checks waiting times.
 //!
 //! Not here: plain commands wrapped in transactions (`atomic`).
 
 mod cache;
+mod chains;
 mod checks;
 mod client;
 mod contention;
@@ -60,11 +61,12 @@ enum Scenario {
     Pops,
     Expiry,
     Pipelines,
+    Chains,
     Stamps,
 }
 
 /// The conductor picks one of these.
-const SCENARIOS: [Scenario; 11] = [
+const SCENARIOS: [Scenario; 14] = [
     Scenario::Counters,
     Scenario::Counters,
     Scenario::Moves,
@@ -75,6 +77,9 @@ const SCENARIOS: [Scenario; 11] = [
     Scenario::Expiry,
     Scenario::Expiry,
     Scenario::Pipelines,
+    Scenario::Pipelines,
+    Scenario::Pipelines,
+    Scenario::Chains,
     Scenario::Stamps,
 ];
 
@@ -85,6 +90,7 @@ struct Ledger {
     pool: moves::Pool,
     tally: tally::Tally,
     pipelines: pipelines::Pipelines,
+    chains: chains::Chains,
     stamps: stamps::Stamps,
 }
 
@@ -187,7 +193,8 @@ async fn act(client: &mut Transactor) -> Result<(), Stop> {
         Scenario::Links => mirrors::use_links(client).await,
         Scenario::Pops => moves::use_pool(client).await,
         Scenario::Expiry => expiry::act(client).await,
-        Scenario::Pipelines => pipelines::act(client).await,
+        Scenario::Chains if client.all.has_weak_writes => chains::act(client).await,
+        Scenario::Pipelines | Scenario::Chains => pipelines::act(client).await,
         Scenario::Stamps => stamps::act(client).await,
     }
 }
@@ -239,12 +246,13 @@ impl World {
             || self.machines.iter().filter(|machine| !machine.is_lost).filter_map(|machine| machine.core());
         let read = |read: &Read| cores().find_map(|core| core.look(read));
         let state = State(&read);
-        let Ledger { counters, pool, tally, .. } = &*all.ledger.borrow();
+        let Ledger { counters, pool, tally, chains, .. } = &*all.ledger.borrow();
         state
             .check_invariants()
             .and_then(|()| counters.check_end(&state))
             .and_then(|()| pool.check_end(&state))
             .and_then(|()| tally.check_end(&state))
+            .and_then(|()| chains.check_end(&state))
             .map_err(|why| Failure::liveness("the shards hold what the replies implied", why))
     }
 }

@@ -1,150 +1,183 @@
-//! One client sends pipelines of writes to different shards, and the others read them atomically.
+//! All clients pipeline reads and increments of a few counters in different shards, and one order
+//! must explain their replies (`checkers::connection_order`).
 //!
-//! On the standalone port, each write follows all earlier ones. Otherwise a push follows the
-//! earlier writes that are no pushes. A cross-shard transaction is ordered with all others. If one
-//! acknowledged write must follow another, it has no earlier time, and no reader sees it alone.
+//! Some writes have request IDs and are sent twice. They must get the same reply again, and no two
+//! values of a counter may share a version.
 
-use super::checks::{Stop, require_no_errors};
+use super::checks::{Stop, number, require};
 use super::client::Transactor;
+use crate::checkers::connection_order::{Access, ConnectionOrder, Kind, Operation};
 use crate::clients::call::Call;
 use proto::hlc::Timestamp;
+use proto::log::entry::ClientRequestId;
+use proto::request::level::Level;
 use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 
-const INVARIANT: &str = "pipelined writes keep their order across shards";
-const MAX_WRITES: u64 = 7;
-/// Older pipelines are not checked any more.
-const MAX_KEPT: usize = 8;
+const INVARIANT: &str = "the commands of a connection take effect in order";
+const KEYS: [&str; 4] = ["{a}piped", "{b}piped", "{c}piped", "{d}piped"];
+const MAX_CALLS: u64 = 9;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    Record,
-    Push,
-    Transaction,
-}
-
-/// Each write is one of these.
-const KINDS: [Kind; 7] =
-    [Kind::Record, Kind::Record, Kind::Record, Kind::Push, Kind::Push, Kind::Push, Kind::Transaction];
-
-#[derive(Debug)]
-struct Pipeline {
-    orders_writes: bool,
-    /// Each write, with its time if it was acknowledged.
-    writes: Vec<(Kind, Option<Timestamp>)>,
-    /// For each read, which writes it has seen.
-    reads: Vec<Vec<bool>>,
-}
-
-/// The latest pipelines, by their numbers.
+/// What the pipelines have returned.
 #[derive(Default)]
-pub(super) struct Pipelines(BTreeMap<u64, Pipeline>);
+pub(super) struct Pipelines {
+    order: ConnectionOrder,
+    versions: BTreeMap<(usize, i64), Timestamp>,
+    counts: BTreeMap<(usize, Timestamp), i64>,
+}
+
+/// A call, and for each of its replies the counter and whether it is only read.
+struct Step {
+    call: Call,
+    kind: Kind,
+    accesses: Vec<(usize, bool)>,
+}
 
 pub(super) async fn act(client: &mut Transactor) -> Result<(), Stop> {
-    let latest = client.ledger().pipelines.latest();
-    match latest {
-        Some((number, kinds)) if client.number > 0 => read(client, number, &kinds).await,
-        Some((number, _)) => write(client, number + 1).await,
-        None => write(client, 0).await,
+    let is_by_slot = client.random().chance(1, 8);
+    if is_by_slot {
+        client.execute(Call::new("CLIENT ORDER SLOT")).await?;
     }
+    let result = pipeline(client, is_by_slot).await;
+    if is_by_slot && client.is_connected() {
+        client.execute(Call::new("CLIENT ORDER ALL")).await?;
+    }
+    result
 }
 
-async fn write(client: &mut Transactor, number: u64) -> Result<(), Stop> {
-    let count = client.random().between(2, MAX_WRITES);
-    let kinds: Vec<Kind> = (0..count).map(|_| *client.random().pick(&KINDS)).collect();
-    client.ledger().pipelines.add(number, &kinds, client.is_standalone());
-    for (at, kind) in kinds.iter().enumerate() {
-        let record = format!("SETBIT record-{at} {number} 1");
-        let call = match kind {
-            Kind::Record => Call::new(record),
-            Kind::Push => Call::new(format!("RPUSH announced-{at}-queue {number}")),
-            Kind::Transaction => Call::multi(&[record, "EXISTS {a}absent {b}absent".to_owned()]),
-        };
-        client.send(INVARIANT, call).await;
+async fn pipeline(client: &mut Transactor, is_by_slot: bool) -> Result<(), Stop> {
+    let write_percent = *client.random().pick(&[0, 0, 50, 100]);
+    let has_ids = client.random().chance(1, 3);
+    let mut level = Level::Linearizable;
+    let mut steps = Vec::new();
+    let count = client.random().between(2, MAX_CALLS);
+    for nth in 0..count {
+        if nth == 0 || client.random().chance(1, 8) {
+            level = *client.random().pick(&[Level::Linearizable, Level::Sequential]);
+        }
+        let is_write = client.random().below(100) < write_percent;
+        steps.push(match (is_write, has_ids) {
+            (false, _) => read(client, level),
+            (true, false) => write(client, is_by_slot),
+            (true, true) => write_with_id(client, nth),
+        });
     }
-    for at in 0..kinds.len() {
-        if let Ok(replies) = client.receive().await {
-            require_no_errors(&replies)?;
-            client.ledger().pipelines.update(number, |it| it.writes[at].1 = Some(client.as_of()))?;
+    let first = exchange(client, &steps, Some(is_by_slot)).await?;
+    if has_ids && client.is_connected() && client.random().chance(1, 3) {
+        let second = exchange(client, &steps, None).await?;
+        for (step, replies) in steps.iter().zip(first.into_iter().zip(second)) {
+            if let (Some(_), (Some(first), Some(second))) = (&step.call.id, replies) {
+                require(
+                    first == second,
+                    format!("{} has returned {first:?}, and then {second:?}", step.call),
+                )?;
+            }
         }
     }
-    Ok(())
+    Ok(client.ledger().pipelines.order.check()?)
 }
 
-async fn read(client: &mut Transactor, number: u64, kinds: &[Kind]) -> Result<(), Stop> {
-    let line = |(at, kind): (usize, &Kind)| match kind {
-        Kind::Push => format!("LPOS announced-{at}-queue {number}"),
-        Kind::Record | Kind::Transaction => format!("GETBIT record-{at} {number}"),
+fn two_keys(client: &Transactor) -> [usize; 2] {
+    let first = client.random().index(KEYS.len());
+    let distance = 1 + client.random().index(KEYS.len() - 1);
+    [first, (first + distance) % KEYS.len()]
+}
+
+fn read(client: &Transactor, level: Level) -> Step {
+    let [first, second] = two_keys(client);
+    let kind = if level == Level::Sequential { Kind::SequentialRead } else { Kind::LinearizableRead };
+    if client.random().chance(1, 6) {
+        let call = Call::new(format!("MGET {} {}", KEYS[first], KEYS[second])).at(level);
+        return Step { call, kind, accesses: vec![(first, true), (second, true)] };
+    }
+    Step { call: Call::new(format!("GET {}", KEYS[first])).at(level), kind, accesses: vec![(first, true)] }
+}
+
+/// A script may not declare its second key, which then has no order in a connection `is_by_slot`.
+fn write(client: &Transactor, is_by_slot: bool) -> Step {
+    let [first, second] = two_keys(client);
+    let increment = |key: usize| format!("INCR {}", KEYS[key]);
+    let form = client.random().below(8);
+    let (call, other) = match form {
+        0 => (Call::multi(&[increment(first), format!("GET {}", KEYS[second])]), Some((second, true))),
+        1 if !is_by_slot => (client.script("pair", &[first, second].map(increment)), Some((second, false))),
+        _ => {
+            let mut call = Call::new(increment(first));
+            call.wants_meta = form == 2;
+            (call, None)
+        }
     };
-    let lines: Vec<String> = kinds.iter().enumerate().map(line).collect();
-    let replies = client.call(INVARIANT, Call::multi(&lines)).await?;
-    require_no_errors(&replies)?;
-    let is_seen = |(kind, reply): (&Kind, &Reply)| match kind {
-        Kind::Push => *reply != Reply::Nil,
-        Kind::Record | Kind::Transaction => *reply == Reply::Int(1),
-    };
-    let seen = kinds.iter().zip(&replies).map(is_seen).collect();
-    Ok(client.ledger().pipelines.update(number, |it| it.reads.push(seen))?)
+    Step { call, kind: Kind::Write, accesses: [(first, false)].into_iter().chain(other).collect() }
+}
+
+/// A write as the client packages send it.
+fn write_with_id(client: &Transactor, nth: u64) -> Step {
+    let key = client.random().index(KEYS.len());
+    let id = ClientRequestId::new(format!("piped-{}", client.number), client.unique * MAX_CALLS + nth);
+    let has_token = client.random().chance(1, 2);
+    let mut call =
+        Call::new(format!("INCR {}", KEYS[key])).with_id(id).after(has_token.then(|| "new".to_owned()));
+    call.wants_meta = true;
+    Step {
+        call,
+        kind: if has_token { Kind::WriteWithToken } else { Kind::Write },
+        accesses: vec![(key, false)],
+    }
+}
+
+/// Sends a pipeline, and returns the replies of the calls that have succeeded. With `is_by_slot`,
+/// it also records their order; a repetition has none.
+async fn exchange(
+    client: &mut Transactor,
+    steps: &[Step],
+    is_by_slot: Option<bool>,
+) -> Result<Vec<Option<Vec<Reply>>>, Stop> {
+    let connection = client.connection_number();
+    let sent = client.raw.now();
+    for step in steps {
+        client.send(INVARIANT, step.call.clone()).await;
+    }
+    let mut all = Vec::new();
+    for step in steps {
+        let Ok(replies) = client.receive().await else {
+            all.push(None);
+            continue;
+        };
+        require(replies.len() == step.accesses.len(), "a reply is missing")?;
+        let mut accesses = Vec::new();
+        for (&(key, is_read), reply) in step.accesses.iter().zip(&replies) {
+            accesses.push(Access { key, count: number(reply)?, is_read });
+        }
+        let pipelines = &mut client.ledger().pipelines;
+        if let [access] = accesses[..] {
+            pipelines.note_version(access, client.version())?;
+        }
+        if let Some(is_by_slot) = is_by_slot {
+            let answered = client.raw.now();
+            pipelines.order.record(Operation {
+                kind: step.kind,
+                connection,
+                is_by_slot,
+                accesses,
+                sent,
+                answered,
+            });
+        }
+        all.push(Some(replies));
+    }
+    Ok(all)
 }
 
 impl Pipelines {
-    /// The number of the latest one, and its writes.
-    fn latest(&self) -> Option<(u64, Vec<Kind>)> {
-        let (number, pipeline) = self.0.last_key_value()?;
-        Some((*number, pipeline.writes.iter().map(|(kind, _)| *kind).collect()))
-    }
-
-    fn add(&mut self, number: u64, kinds: &[Kind], orders_writes: bool) {
-        let writes = kinds.iter().map(|kind| (*kind, None)).collect();
-        self.0.insert(number, Pipeline { orders_writes, writes, reads: Vec::new() });
-        if self.0.len() > MAX_KEPT {
-            self.0.pop_first();
+    /// Records the version in a reply, if it has one and the counter exists.
+    fn note_version(&mut self, Access { key, count, .. }: Access, version: Timestamp) -> Result<(), String> {
+        if version == Timestamp::ZERO || count == 0 {
+            return Ok(());
         }
-    }
-
-    /// Records a reply, and checks its pipeline with everything that is known by now.
-    fn update(&mut self, number: u64, record: impl FnOnce(&mut Pipeline)) -> Result<(), String> {
-        let Some(pipeline) = self.0.get_mut(&number) else { return Ok(()) };
-        record(pipeline);
-        pipeline.check()
-    }
-}
-
-impl Pipeline {
-    fn check(&self) -> Result<(), String> {
-        for (second, (second_kind, second_time)) in self.writes.iter().enumerate() {
-            for (first, (first_kind, first_time)) in self.writes[..second].iter().enumerate() {
-                let Some(first_time) = first_time else { continue };
-                let must_follow = self.orders_writes
-                    || matches!(
-                        (first_kind, second_kind),
-                        (Kind::Record, Kind::Push) | (Kind::Transaction, _) | (_, Kind::Transaction)
-                    );
-                let has_overtaken = second_time.is_some_and(|time| time < *first_time)
-                    || self.reads.iter().any(|seen| seen[second] && !seen[first]);
-                if must_follow && has_overtaken {
-                    return Err(format!("write {second} has overtaken write {first} in {self:?}"));
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_write_that_must_follow_another_may_not_overtake_it() {
-        let passes = |orders_writes, kinds: [Kind; 2], second_time, seen: [bool; 2]| {
-            let writes = vec![(kinds[0], Some(Timestamp(5))), (kinds[1], Some(Timestamp(second_time)))];
-            Pipeline { orders_writes, writes, reads: vec![seen.to_vec()] }.check().is_ok()
-        };
-        assert!(passes(true, [Kind::Record; 2], 5, [true, false]));
-        assert!(!passes(true, [Kind::Record; 2], 4, [true, false]));
-        assert!(!passes(true, [Kind::Record; 2], 6, [false, true]));
-        assert!(!passes(false, [Kind::Record, Kind::Push], 6, [false, true]));
-        assert!(passes(false, [Kind::Push, Kind::Record], 4, [false, true]));
+        require(
+            *self.versions.entry((key, count)).or_insert(version) == version,
+            "a value has two versions",
+        )?;
+        require(*self.counts.entry((key, version)).or_insert(count) == count, "two values share a version")
     }
 }

@@ -235,7 +235,7 @@ fn parse(command: &[Bytes]) -> Result<Option<Write>, String> {
     match command.into_step() {
         // Redis 7.0 may have logged an XSETID that later versions reject.
         Some(Step::Write(write)) => Ok(Some(proto::legacy::forms::with_unchecked_counters(write))),
-        Some(Step::Read(_) | Step::Publish(_)) => Ok(None),
+        Some(Step::Read(_) | Step::Publish(_) | Step::RequestId(_)) => Ok(None),
         None => Err("only commands on keys are replayed, and no scripts".to_owned()),
     }
 }
