@@ -120,7 +120,7 @@ kinds! {
         Resolved "resolved" = Message::Resolved { .. },
         ChangedKeys "changed-keys" = Message::ChangedKeys { .. },
         Usage "usage" = Message::Usage(_),
-        BatchPrepare "batch-prepare" = Message::Batch { message: BatchMessage::Prepare(_) | BatchMessage::PrepareAtLimit(_) | BatchMessage::PrepareFraction { .. }, .. },
+        BatchPrepare "batch-prepare" = Message::Batch { message: BatchMessage::Prepare(_) | BatchMessage::PrepareAtLimit(_) | BatchMessage::PrepareFraction { .. } | BatchMessage::PrepareDivisible { .. }, .. },
         BatchVote "batch-vote" = batch!(Vote { .. }),
         BatchOutcome "batch-outcome" = batch!(Outcome { .. }),
         BatchOutcomeWanted "batch-outcome-wanted" = batch!(OutcomeWanted { .. }),

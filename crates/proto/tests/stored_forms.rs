@@ -485,6 +485,7 @@ fn batches(proposed: Timestamp, position: ChannelPosition) -> [(&'static str, Lo
         chunk: Some(StagedChunk { records: b("records"), is_last: true }),
         may_pass_memory_limit: false,
         fraction: proto::log::batch::LimitFraction::WHOLE,
+        most_growth_bytes: None,
     };
     let certificate =
         Certificate { version: at(4), as_of: at(9), served_by: NodeId(3), ..Certificate::default() };

@@ -66,6 +66,7 @@ use proto::limits::VALUE_CHUNK_BYTES;
 use proto::log::batch::BatchId;
 use proto::peer::sequencer::{BatchMessage, HOME, SEQUENCER_CHANNEL};
 use proto::peer::shipped::Answer;
+use proto::peer::versions::Versions;
 use proto::peer::{Awaited, ForwardedWrite, Message, RejectReason, RejectedRequest};
 use proto::request::script::Interpreter;
 use proto::time::{Mono, Now};
@@ -134,12 +135,22 @@ impl SequencerContext<'_> {
         self.groups.get(&group)?.shard()
     }
 
+    fn smallest_limit_bytes(&self) -> Option<u64> {
+        let others = self.routing.members().keys().filter_map(|node| self.memory.nodes().limit_of(*node));
+        others.map(|it| it.limit_bytes).chain(self.memory.limit_bytes()).min()
+    }
+
     /// The size of a batch. A shard admits all of its sub-batch or nothing, so that must fit into
     /// the margin of every node's memory limit.
     fn batch_bytes(&self) -> usize {
-        let others = self.routing.members().keys().filter_map(|node| self.memory.nodes().limit_of(*node));
-        let smallest = others.map(|it| it.limit_bytes).chain(self.memory.limit_bytes()).min();
-        smallest.map_or(MAX_BATCH_BYTES, |bytes| MAX_BATCH_BYTES.min((bytes / BATCHES_PER_LIMIT) as usize))
+        let share = |limit_bytes| MAX_BATCH_BYTES.min((limit_bytes / BATCHES_PER_LIMIT) as usize);
+        self.smallest_limit_bytes().map_or(MAX_BATCH_BYTES, share)
+    }
+
+    /// How much several requests together may grow a shard.
+    fn most_growth_bytes(&self) -> Option<u64> {
+        let is_supported = self.routing.protocol() >= Versions::DIVIDED_GROWTH;
+        if is_supported { self.smallest_limit_bytes().map(worker::memory::margin) } else { None }
     }
 
     /// Lets all nodes excuse the present time, as for a slow command.

@@ -160,9 +160,12 @@ impl Batch {
                 draft.sub_batch.locks_shard = true;
             }
         }
+        let most_growth_bytes = if self.is_shared() { ctx.most_growth_bytes() } else { None };
         for (group, Draft { mut sub_batch, watchers, upload }) in drafts {
             sub_batch.may_pass_memory_limit =
                 self.full_shards.contains(&group) && self.growers(group, false, ctx).is_empty();
+            sub_batch.most_growth_bytes =
+                if sub_batch.may_pass_memory_limit { None } else { most_growth_bytes };
             let known = self.participants.entry(group).or_default();
             let has_it = known.has(&sub_batch);
             known.watchers = watchers;

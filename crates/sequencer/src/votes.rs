@@ -78,7 +78,7 @@ impl Batch {
         ];
         let has_larger_fractions = self.enlarge_fractions();
         let lacks_room = !has_larger_fractions && self.exceeds_reply_limit();
-        let is_shared = self.requests.iter().filter(|queued| queued.is_live()).count() > 1;
+        let is_shared = self.is_shared();
         let is_confirmed = stands.iter().all(|holds| *holds);
         if is_confirmed && lacks_room && !is_shared {
             self.abort_only_request(aborts::replies_too_large());
@@ -102,7 +102,9 @@ impl Batch {
                 SubBatchRejection::TooMuchWork(_) if has_larger_fractions => {}
                 SubBatchRejection::TooMuchWork(error) if !is_shared => self.reply_to_all(&error),
                 SubBatchRejection::Aborted(error) if !is_shared => self.abort_only_request(error),
-                SubBatchRejection::TooMuchWork(_) | SubBatchRejection::Aborted(_) => is_too_much = true,
+                SubBatchRejection::TooMuchWork(_)
+                | SubBatchRejection::Aborted(_)
+                | SubBatchRejection::TooMuchGrowth => is_too_much = true,
                 SubBatchRejection::Outdated(_) | SubBatchRejection::Busy => {}
             }
         }
@@ -111,6 +113,11 @@ impl Batch {
         }
         self.stage = Stage::Fetching;
         Progress::Moved
+    }
+
+    /// Whether more than one request is still to be executed.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.requests.iter().filter(|queued| queued.is_live()).count() > 1
     }
 
     /// Whether all copies and answers of the run are current. Drops the others, and requests small

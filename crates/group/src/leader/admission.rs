@@ -14,6 +14,7 @@ use crate::batch::{HeldLocks, ProposedLocks, vote_message};
 use crate::execution::{ProposedScripts, slow_command};
 use crate::scripts::{Ran, Sandbox, Source};
 use bytes::Bytes;
+use datatypes::growth::EntryGrowth;
 use datatypes::reply_estimate;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
@@ -33,6 +34,7 @@ use shard::split::{counted_staged_bytes, counted_writes};
 use shard::{KeyLocks, ShardMachine};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use storage::state::ShardState;
 use worker::event::Event;
 use worker::memory::{GroupGrowth, Memory, Room};
 use worker::network::Outbox;
@@ -403,6 +405,10 @@ impl Admitter<'_> {
             Verdict::Wait => return Admission::Wait,
             Verdict::Reject(reply) => return self.reject(sub_batch, SubBatchRejection::TooMuchWork(reply)),
         }
+        if sub_batch.most_growth_bytes.is_some_and(|most| growth_bytes(self.shard.state(), sub_batch) > most)
+        {
+            return self.reject(sub_batch, SubBatchRejection::TooMuchGrowth);
+        }
         let writes = counted_writes(sub_batch);
         let staged_bytes = counted_staged_bytes(sub_batch);
         match self.growing.room_with_staged(self.group, self.shard.state(), writes, staged_bytes, self.memory)
@@ -432,6 +438,16 @@ impl Admitter<'_> {
         self.outbox.send(to, message);
         Admission::Discard
     }
+}
+
+/// An upper bound on how much a sub-batch grows the data.
+fn growth_bytes(state: &ShardState, sub_batch: &SubBatch) -> u64 {
+    let mut growth = EntryGrowth::default();
+    let mut writes = counted_writes(sub_batch).peekable();
+    while let Some(write) = writes.next() {
+        growth.add(state, write, writes.peek().is_none());
+    }
+    growth.bytes().saturating_add(counted_staged_bytes(sub_batch))
 }
 
 /// The source of the first script in an action.

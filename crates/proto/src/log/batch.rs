@@ -57,6 +57,10 @@ pub struct SubBatch {
     /// How much its steps may cost. Only `BatchMessage::PrepareFraction` carries this.
     #[serde(skip)]
     pub fraction: LimitFraction,
+    /// How much it may grow the data, if its batch could be divided. Only
+    /// `BatchMessage::PrepareDivisible` carries this.
+    #[serde(skip)]
+    pub most_growth_bytes: Option<u64>,
 }
 
 /// The fraction of a transaction's limits on work and replies that one sub-batch may use.
@@ -165,6 +169,8 @@ pub enum SubBatchRejection {
     /// The sub-batch is logged, but one of its steps exceeds a limit. This is the error for the
     /// client. Only a shard that follows the rules of `Versions::EXACT_REPLIES` sends it.
     Aborted(Reply),
+    /// The sub-batch may grow the data by more than its `most_growth_bytes`.
+    TooMuchGrowth,
 }
 
 /// The entry of the home shard that commits a batch.

@@ -156,6 +156,15 @@ pub enum BatchMessage {
         /// Whether it is accepted at the memory limit too.
         may_pass_memory_limit: bool,
     },
+    /// Like `PrepareFraction`, for a batch of several requests in a cluster with a memory limit.
+    PrepareDivisible {
+        /// The sub-batch.
+        sub_batch: Box<SubBatch>,
+        /// Its fraction.
+        fraction: LimitFraction,
+        /// How much it may grow the data.
+        most_growth_bytes: u64,
+    },
 }
 
 /// The digest of an item's key, version and value. A `u128` would enlarge all messages by its
@@ -219,7 +228,9 @@ impl BatchMessage {
     /// The message that carries a sub-batch, with those of its fields that are not logged.
     pub fn prepare(sub_batch: Box<SubBatch>) -> BatchMessage {
         let SubBatch { fraction, may_pass_memory_limit, .. } = *sub_batch;
-        if fraction != LimitFraction::WHOLE {
+        if let Some(most_growth_bytes) = sub_batch.most_growth_bytes {
+            BatchMessage::PrepareDivisible { sub_batch, fraction, most_growth_bytes }
+        } else if fraction != LimitFraction::WHOLE {
             BatchMessage::PrepareFraction { sub_batch, fraction, may_pass_memory_limit }
         } else if may_pass_memory_limit {
             BatchMessage::PrepareAtLimit(sub_batch)
@@ -236,6 +247,10 @@ impl BatchMessage {
             BatchMessage::PrepareFraction { sub_batch, fraction, may_pass_memory_limit } => {
                 (sub_batch, fraction, may_pass_memory_limit)
             }
+            BatchMessage::PrepareDivisible { mut sub_batch, fraction, most_growth_bytes } => {
+                sub_batch.most_growth_bytes = Some(most_growth_bytes);
+                (sub_batch, fraction, false)
+            }
             other => return Err(other),
         };
         sub_batch.fraction = fraction;
@@ -248,7 +263,8 @@ impl BatchMessage {
         match self {
             BatchMessage::Prepare(sub_batch)
             | BatchMessage::PrepareAtLimit(sub_batch)
-            | BatchMessage::PrepareFraction { sub_batch, .. } => Some(sub_batch),
+            | BatchMessage::PrepareFraction { sub_batch, .. }
+            | BatchMessage::PrepareDivisible { sub_batch, .. } => Some(sub_batch),
             _ => None,
         }
     }
@@ -261,7 +277,8 @@ impl BatchMessage {
         match self {
             BatchMessage::Prepare(sub_batch)
             | BatchMessage::PrepareAtLimit(sub_batch)
-            | BatchMessage::PrepareFraction { sub_batch, .. } => sub_batch.weight_bytes(),
+            | BatchMessage::PrepareFraction { sub_batch, .. }
+            | BatchMessage::PrepareDivisible { sub_batch, .. } => sub_batch.weight_bytes(),
             BatchMessage::Vote { vote, .. } => vote.as_ref().map_or(0, |vote| vote.weight_bytes()),
             BatchMessage::ItemsWanted { keys, .. } => {
                 keys.iter().map(|(key, part)| 8 + key.len() + excerpt(part)).sum()

@@ -48,6 +48,8 @@ impl Versions {
     pub const ENCODED_LISTINGS: u8 = 17;
     /// The first version with `Step::RequestId` and `KeyRead::RepliedVersion`.
     pub const BATCHED_REQUEST_IDS: u8 = 17;
+    /// The first version with `BatchMessage::PrepareDivisible`.
+    pub const DIVIDED_GROWTH: u8 = 17;
 
     // Every peer supports the following versions. Logs may have entries from before them, and those
     // keep their effect.

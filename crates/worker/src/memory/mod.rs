@@ -63,7 +63,7 @@ const EVICTION_PERCENT: u64 = 95;
 
 /// How far the data may pass a limit: by a sixteenth of it, and by at most
 /// `MAX_MEMORY_MARGIN_BYTES`.
-pub(super) fn margin(limit_bytes: u64) -> u64 {
+pub fn margin(limit_bytes: u64) -> u64 {
     (limit_bytes / 16).min(MAX_MEMORY_MARGIN_BYTES)
 }
 
