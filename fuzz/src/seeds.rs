@@ -285,6 +285,7 @@ fn bootstrap() -> Vec<Vec<u8>> {
     let address = |port| Address::new("127.0.0.1", port);
     let member = BootstrapNode { id: 7, peer: address(7200), resp: address(7000), http: address(7100) };
     let message = |stage| BootstrapMessage {
+        restore: None,
         sender: member.clone(),
         expect: 3,
         replicas: 3,

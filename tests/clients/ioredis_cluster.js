@@ -6,11 +6,11 @@ const { assert, same, refused, nodes, run } = require('./expect.js');
 const cluster = new Redis.Cluster([nodes[1]], { redisOptions: { maxRetriesPerRequest: 1 } });
 
 run({
-  'it finds all nodes as masters': async () => {
+  'it finds one master and its replicas': async () => {
     await cluster.ping();
-    const names = cluster.nodes('master').map((node) => `${node.options.host}:${node.options.port}`);
+    const names = cluster.nodes().map((node) => `${node.options.host}:${node.options.port}`);
     same(names.sort(), nodes.map((node) => `${node.host}:${node.port}`).sort());
-    same(cluster.nodes('slave').length, 0);
+    same(cluster.nodes('master').length, 1);
   },
   'keys of all slots': async () => {
     const keys = Array.from({ length: 200 }, (_, i) => `ioc:${i}`);

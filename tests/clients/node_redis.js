@@ -53,7 +53,7 @@ run({
     const cluster = createCluster({ rootNodes: [{ url: url(nodes[2]) }] });
     cluster.on('error', () => {});
     await cluster.connect();
-    same(cluster.masters.length, 3);
+    same(cluster.masters.length, 1);
     const keys = Array.from({ length: 100 }, (_, i) => `nrc:${i}`);
     same(await Promise.all(keys.map((key) => cluster.set(key, key))), keys.map(() => 'OK'));
     same(await Promise.all(keys.map((key) => cluster.get(key))), keys);

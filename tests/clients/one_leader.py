@@ -29,10 +29,11 @@ def test_a_client_that_reads_from_replicas_sees_its_writes(cluster):
     host, port = slot_map(cluster)[0]
     with RedisCluster(host=host, port=port, load_balancing_strategy=LoadBalancingStrategy.ROUND_ROBIN_REPLICAS) as client:
         same(len(client.get_replicas()), 2)
+        before = client.dbsize()
         for number in range(10):
             client.set(f"replicas:{number}", number)
             same(client.get(f"replicas:{number}"), b"%d" % number)
-        same(client.dbsize(), 10)
+        same(client.dbsize(), before + 10)
 
 
 def test_clients_that_were_given_only_the_leader_find_its_successor(cluster):

@@ -6,6 +6,7 @@ import subprocess
 from tests.lab import encode
 
 from .expect import holds, same
+from .topology import node_scope
 
 LIMIT_S = 120
 
@@ -35,6 +36,8 @@ def test_cluster_mode(cluster):
         same(run("redis-cli", cluster, i, "-c", "SET", f"cli:c:{i}", str(i)), "OK\n")
     found = run("redis-cli", cluster, 1, "--cluster", "check", "{}:{}".format(*cluster.resp(1)))
     holds("[OK] All 16384 slots covered." in found, found)
+    keys = run("redis-cli", cluster, 0, "DBSIZE").strip()
+    holds(f"[OK] {keys} keys in 1 masters." in found, found)
 
 
 def test_pipe(cluster):
@@ -58,5 +61,7 @@ def test_benchmark(cluster):
 
 
 def test_benchmark_in_cluster_mode(cluster):
-    found = run("redis-benchmark", cluster, 1, "--cluster", "-t", "set,get", "-n", "500", "-c", "6", "-r", "100", "-q", "--csv")
+    # It refuses a cluster with a single primary.
+    with node_scope(cluster):
+        found = run("redis-benchmark", cluster, 1, "--cluster", "-t", "set,get", "-n", "500", "-c", "6", "-r", "100", "-q", "--csv")
     holds('"SET"' in found and '"GET"' in found, found)

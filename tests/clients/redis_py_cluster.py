@@ -11,13 +11,20 @@ def client(cluster, node, **options):
     return RedisCluster(host=host, port=port, socket_timeout=30, **options)
 
 
-def test_it_finds_all_nodes_as_primaries(cluster):
-    settled(cluster)
+def test_it_finds_one_primary_and_its_replicas(cluster):
+    primary = settled(cluster)[0][:2]
     for node in range(3):
-        rc = client(cluster, node)
-        same(sorted((n.host, n.port) for n in rc.get_primaries()), sorted(cluster.resp(n) for n in range(3)))
-        same(rc.get_replicas(), [])
-        rc.close()
+        with client(cluster, node) as rc:
+            same([(n.host, n.port) for n in rc.get_primaries()], [primary])
+            same(sorted((n.host, n.port) for n in rc.get_nodes()), sorted(cluster.resp(n) for n in range(3)))
+
+
+def test_it_scans_each_key_once(cluster):
+    keys = sorted(f"pyc:scan:{i}" for i in range(100))
+    with client(cluster, 1, decode_responses=True) as rc:
+        rc.mset_nonatomic(dict.fromkeys(keys, 1))
+        same(sorted(rc.scan_iter("pyc:scan:*")), keys)
+        same(sorted(rc.keys("pyc:scan:*", target_nodes=rc.PRIMARIES)), keys)
 
 
 def test_keys_of_all_slots(cluster):

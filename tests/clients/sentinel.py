@@ -45,7 +45,7 @@ def test_redis_py_and_ioredis_survive_the_loss_of_their_node(cluster: DevCluster
     survivor = redis.Redis(*cluster.resp((ports.index(port) + 1) % 3))
 
     def failed_nodes() -> int:
-        return sum(node["flags"] == "master,fail" and not node["connected"] for node in survivor.cluster("NODES").values())
+        return sum(node["flags"].endswith(",fail") and not node["connected"] for node in survivor.cluster("NODES").values())
 
     wait_for("CLUSTER NODES to show the killed node as failed", lambda: failed_nodes() == 1, LIMIT_S)
 

@@ -1,7 +1,8 @@
-"""CLUSTER SLOTS, SHARDS and NODES tell the same map: every slot once, and each node only as the primary of what it leads."""
+"""CLUSTER SLOTS, SHARDS and NODES tell the same map: one primary by default, and on request each node as the primary of what it leads."""
 
 import json
 import time
+from contextlib import contextmanager
 
 from tests.lab import Connection
 
@@ -65,6 +66,8 @@ def settled(cluster):
         maps = []
         for node in range(3):
             with Connection(cluster.resp(node)) as wire:
+                # Quartet's own clients always get the real map.
+                wire.do("CLIENT", "SETNAME", "quartet-client")
                 maps += [owners(by_slots(wire)), owners(by_shards(wire)), owners(by_nodes(wire))]
         counts = sorted(list(maps[0].values()).count(node) for node in set(maps[0].values()))
         # 32 shards of 512 slots: 10 or 11 for each node.
@@ -72,6 +75,36 @@ def settled(cluster):
             return maps[0]
         time.sleep(0.5)
     raise AssertionError(f"the nodes do not come to one map with spread leaders; slots by node: {counts}")
+
+
+@contextmanager
+def node_scope(cluster):
+    with Connection(cluster.resp(0)) as wire:
+        wire.do("CONFIG", "SET", "cluster-node-scope", "yes")
+        try:
+            yield
+        finally:
+            wire.do("CONFIG", "SET", "cluster-node-scope", "no")
+
+
+def test_the_leader_of_slot_0_is_the_only_primary(cluster):
+    host, port, primary = settled(cluster)[0]
+    for node in range(3):
+        with Connection(cluster.resp(node)) as wire:
+            same(by_slots(wire), {(host, port, primary): [(0, SLOTS - 1)]})
+            same(len(wire.do("CLUSTER", "SLOTS")[0]), 2 + 3)
+            [[_, bounds, _, nodes]] = wire.do("CLUSTER", "SHARDS")
+            same((bounds, [each[each.index(b"role") + 1] for each in nodes]), ([0, SLOTS - 1], [b"master", b"replica", b"replica"]))
+            lines = [line.split() for line in wire.do("CLUSTER", "NODES").decode().splitlines()]
+            roles = sorted((words[2].removeprefix("myself,"), words[3], words[8:]) for words in lines)
+            same(roles, [("master", "-", ["0-16383"]), ("slave", primary, []), ("slave", primary, [])])
+            holds(b"cluster_size:1\r\n" in wire.do("CLUSTER", "INFO"), "CLUSTER INFO counts several primaries")
+
+
+def test_node_scope_shows_the_real_map(cluster):
+    owner = settled(cluster)
+    with node_scope(cluster), Connection(cluster.resp(1)) as wire:
+        same([owners(by(wire)) for by in (by_slots, by_shards, by_nodes)], [owner] * 3)
 
 
 def test_every_slot_has_one_owner_and_leaders_are_spread(cluster):

@@ -51,8 +51,23 @@ def test_what_it_cannot_keep_is_refused(cluster):
         refusal(wire.do("WITH", "with:k", "linearizable", "DO"), "ERR")
 
 
-def test_a_number_covers_keys_of_one_slot_only(cluster):
+def test_a_request_id_covers_keys_of_any_slots(cluster):
     with Connection(cluster.resp(0)) as wire:
-        refusal(wire.do("WITH", "with:a", "linearizable", "ID", "m:1", "DO", "MSET", "with:a", "1", "with:b", "2"), "ERR ID requires a write whose keys are in one slot")
+        both = ["DO", "MSET", "with:a", "1", "with:b", "2"]
+        refusal(wire.do("WITH", "with:a", "linearizable,causal", "ID", "m:1", *both), "ERR a causal or eventual write with a request ID")
         same(wire.do("EXISTS", "with:a", "with:b"), 0)
+        same(wire.do("WITH", "with:a", "linearizable", "ID", "m:1", *both), Simple("OK"))
+        for node in range(3):
+            with Connection(cluster.resp(node)) as other:
+                same(other.do("WITH", "with:a", "linearizable", "ID", "m:3", "DO", "DEL", "with:a", "with:b"), 2)
+        refusal(wire.do("WITH", "with:a", "linearizable", "ID", "m:3", *both), "ERR request ID reused")
+        wire.do("RPUSH", "with:b", "1", "2", "3")
+        for _ in range(2):
+            same(wire.do("WITH", "with:a", "linearizable", "ID", "m:4", "DO", "LMPOP", "2", "with:a", "with:b", "LEFT"), [b"with:b", [b"1"]])
+        for stream in ("with:x", "with:y"):
+            wire.do("XGROUP", "CREATE", stream, "g", "0", "MKSTREAM")
+            wire.do("XADD", stream, "1-1", "f", "v")
+        read = ["WITH", "with:x", "linearizable", "ID", "m:5", "DO", "XREADGROUP", "GROUP", "g", "c", "COUNT", "9", "STREAMS", "with:x", "with:y", ">", ">"]
+        for _ in range(2):
+            same(wire.do(*read), [[stream, [[b"1-1", [b"f", b"v"]]]] for stream in (b"with:x", b"with:y")])
         same(wire.do("WITH", "{with}a", "linearizable", "ID", "m:2", "DO", "MSET", "{with}a", "1", "{with}b", "2"), Simple("OK"))

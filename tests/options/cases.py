@@ -141,6 +141,7 @@ CASES: dict[str, Case] = {
     "bootstrap-expect": Case({"bootstrap-expect": 3, "join": "{peer}"}, lambda t: len(t.status()["nodes"]) > 1),
     "replicas": Case({"replicas": 5}, lambda t: t.status()["replication_factor"] == 5),
     "shards": Case({"shards": 4}, lambda t: len(t.status()["shards"]) == 4),
+    "restore-from": Case({"restore-from": "{dir}/backups"}, lambda t: t.ask("GET", "key") != b"value"),
     "cores": Case({"cores": 2}, lambda t: t.status()["cores"] == 2, {"cores": 1}),
     "zone": Case({"zone": "b"}, is_advertised("zone", "b"), {"zone": "a"}),
     "region": Case({"region": "us"}, is_advertised("region", "us"), {"region": "eu"}),

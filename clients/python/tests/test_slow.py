@@ -124,13 +124,13 @@ def test_a_hundred_waiters_need_few_requests_for_each_grant(connect_as, key):
 
 def test_watches_resume_at_another_node_after_a_kill(connect_as, key):
     def leaders(port):
-        return {leader[1] for _first, _last, leader, *_ in plain(port).execute_command("CLUSTER", "SLOTS")}
+        return tuple(row[2][1] for row in plain(port).execute_command("CLUSTER", "SLOTS"))
 
     def serves_watch(port):
         return any(each["name"] == key and each["cmd"] == "with" for each in plain(port).client_list())
 
     # Clients choose the same node only if they see the same leaders, which move after a partition.
-    until(lambda: all(len(leaders(port)) == 3 for port in PORTS))
+    until(lambda: len({leaders(port) for port in PORTS}) == 1)
     clients = [connect_as(flavour, client_name=key) for flavour in ("cluster", "async-cluster")]
     writers = [connect_as(flavour) for flavour in ("cluster", "async-cluster")]
     watches = [db.watch(key) for db in clients]

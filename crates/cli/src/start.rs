@@ -1,7 +1,7 @@
 //! `start`: runs one node in this process.
 
 use crate::arguments::Start;
-use crate::dev;
+use crate::{backup, dev};
 use console::connect::secret::{
     self, ADMIN_PASSWORD, CLUSTER_SECRET, METRICS_PASSWORD, OLD_CLUSTER_SECRET, REQUIREPASS,
     from_file_or_environment,
@@ -38,7 +38,9 @@ pub(crate) fn run(arguments: &Start) -> Result<Exit, Failure> {
     }
     let config = config(arguments)?;
     config.check().map_err(|error| Failure::bad_input(arguments.sources.locate(&error.to_string())))?;
-    match server::run(config) {
+    let open_backup =
+        arguments.restore_from.as_deref().map(|location| move || backup::newest_source(location));
+    match server::run(config, open_backup.as_ref().map(|open| open as server::OpenBackup<'_>)) {
         Ok(()) => Ok(Exit::Done),
         Err(reason) if reason.starts_again() => Err(restart(&reason)),
         Err(error) => Err(Failure::bad_input(error.to_string())),

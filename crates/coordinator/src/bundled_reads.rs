@@ -65,7 +65,7 @@ struct ShardLeg {
 }
 
 impl Split {
-    /// `None` if the keys are in one shard, or too large for a bundle.
+    /// `None` if the keys are too large for a bundle.
     pub(crate) fn new(keys: &[Bytes], known: &KnownTimes, routing: &Routing) -> Option<Split> {
         if keys.iter().map(|key| key.len() + 1).sum::<usize>() > MAX_BUNDLE_BYTES {
             return None;
@@ -81,7 +81,7 @@ impl Split {
             end = keys.end;
             legs.push(ShardLeg { group, keys, before: known.of(group), sent: None, result: None });
         }
-        (legs.len() > 1).then_some(Split { places, legs })
+        Some(Split { places, legs })
     }
 
     /// The group of each leg.
@@ -192,7 +192,8 @@ impl BundledRead {
             BundleKind::MGet => Gather::Places((0..count).map(|at| split.places_of(at).collect()).collect()),
             BundleKind::Exists => Gather::Sum,
         };
-        let atomic = AtomicRead::after(split.legs.iter().map(|leg| leg.before));
+        // The reply of one shard is atomic as it is.
+        let atomic = (count > 1).then(|| AtomicRead::after(split.legs.iter().map(|leg| leg.before)));
         let mut replies = Vec::with_capacity(count - self.missing);
         record.attempt.legs.reserve_exact(count);
         for (at, leg) in split.legs.iter().enumerate() {
@@ -200,7 +201,7 @@ impl BundledRead {
             let read = self.kind.read(keys_at(&record.body, split, at));
             let waiter = LegId { record: id, leg: at };
             let deadline = record.schedule.step_deadline();
-            let demand = linearizable(Some(&atomic), 0, &Dots::NONE);
+            let demand = linearizable(atomic.as_deref(), 0, &Dots::NONE);
             let new = NewRead { leg: waiter, group: leg.group, read: read.clone(), demand, deadline };
             reads.adopt(number, leg.sent, new);
             if let (Some(result), Some((leader, _))) = (leg.result, leg.sent) {
@@ -211,7 +212,7 @@ impl BundledRead {
             record.attempt.legs.push(Leg::new(leg.group, what));
         }
         record.attempt.missing = count;
-        record.attempt.atomic_read = Some(atomic);
+        record.attempt.atomic_read = atomic;
         (record, replies)
     }
 

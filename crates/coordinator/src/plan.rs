@@ -4,13 +4,13 @@
 //! command are atomic only through `transactions` or `atomic_reads`.
 
 use crate::limits::MAX_SCAN_SHARDS;
-use crate::transactions::cross_shard::{StepReplies, request_in};
+use crate::transactions::cross_shard::StepReplies;
 use crate::{invalid, scanning, stream_reads, transactions};
 use bytes::Bytes;
 use maps::SmallMap;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, Slot};
-use proto::log::entry::{ClientRequestId, EntryAction};
+use proto::log::entry::EntryAction;
 use proto::ops::{JsonRead, KeyRead, KeyWrite, Read, Step, StringRead, StringWrite, Transaction, Write};
 use proto::peer::versions::UPGRADE_INCOMPLETE;
 use proto::request::command::Command;
@@ -64,10 +64,9 @@ pub enum Gather {
     },
 }
 
-/// Splits a command. Only a command with a single leg may have a request ID.
+/// Splits a command.
 pub fn plan(
     command: &Command,
-    client: Option<&ClientRequestId>,
     routing: &Routing,
     seed: u64,
 ) -> Result<(Gather, Vec<(GroupId, Operation)>), Failure> {
@@ -92,7 +91,7 @@ pub fn plan(
         let (places, legs) = by_group(keys).into_iter().map(leg).unzip();
         (Gather::Places(places), legs)
     };
-    let (gather, legs) = match command {
+    Ok(match command {
         Command::Read { slot, read } => {
             (Gather::Single, vec![(group_of(*slot), Operation::Read(read.clone().seeded(seed)))])
         }
@@ -201,13 +200,7 @@ pub fn plan(
             (Gather::Single, blocking.tries.iter().map(one).collect())
         }
         Command::Transaction { .. } | Command::Script(_) => transactions::plan::plan(command, routing, seed)?,
-    };
-    if client.is_some() && (legs.len() > 1 || request_in(&legs).is_some()) {
-        return Err(invalid(
-            "a write with a request ID must stay within one shard; nothing was applied: give the keys the same {hash tag}, or write them separately",
-        ));
-    }
-    Ok((gather, legs))
+    })
 }
 
 /// FLUSHALL keeps stored scripts and functions, so in their shard it flushes the other databases

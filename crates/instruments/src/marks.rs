@@ -67,6 +67,9 @@ marks! {
     // batches of cross-shard requests
     BatchPrepared: "a shard stored its sub-batch",
     BatchCommitted: "a batch was committed",
+    CommitStoresId: "the commit of a batch stored a request ID",
+    CommitHasUsedId: "the commit of a batch was rejected for a request ID",
+    SequencerRepeatsReply: "the sequencer returned the stored reply of a request ID",
     BatchCommitTooLate: "the abort of a batch came before its commit",
     BatchAborted: "the sequencer aborted a batch",
     BatchRanAgain: "a batch ran again after its votes",

@@ -264,6 +264,8 @@ planted! {
     BatchedIdUnchecked,
     /// A shard does not store them.
     BatchedIdNotStored,
+    /// The commit of a batch does not store the request IDs of cross-shard writes.
+    CommittedIdNotStored,
     /// A batch has a write with a request ID, and a later write of its key.
     BatchedWritesShareVersion,
     /// A causal write does not depend on the one that is in flight before it at another shard.

@@ -56,7 +56,7 @@ pub struct ShardMap {
 impl ShardMap {
     /// The [initial](ShardMap::initial) map with replicas assigned round robin.
     pub fn even(nodes: &[NodeId], replication_factor: u32, shard_count: u32) -> ShardMap {
-        ShardMap::initial(Pattern::Ring, nodes, replication_factor, shard_count)
+        ShardMap::initial(&Pattern::Ring, nodes, replication_factor, shard_count)
     }
 
     /// The initial map: `shard_count` ranges, as even as possible.
@@ -64,7 +64,7 @@ impl ShardMap {
     /// # Panics
     /// If there is no node, a node is named twice, or a number is outside its limits.
     pub fn initial(
-        pattern: Pattern,
+        pattern: &Pattern,
         nodes: &[NodeId],
         replication_factor: u32,
         shard_count: u32,

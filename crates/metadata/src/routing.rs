@@ -27,6 +27,7 @@ pub struct Routing {
     /// For each shard, [`Routing::committed_copies`].
     committed_copies: Vec<usize>,
     protocol: u8,
+    initial_protocol: u8,
     orders_pipelines_by_slot: bool,
     leaders: Vec<Option<(Term, NodeId)>>,
 }
@@ -54,6 +55,7 @@ impl Routing {
             metadata_replicas: state.metadata_replicas(),
             committed_copies: committed_copies(state),
             protocol: state.protocol(),
+            initial_protocol: state.initial_protocol(),
             orders_pipelines_by_slot: orders_pipelines_by_slot(state),
             leaders: Vec::new(),
         }
@@ -69,6 +71,7 @@ impl Routing {
         self.metadata_replicas = state.metadata_replicas();
         self.committed_copies = committed_copies(state);
         self.protocol = state.protocol();
+        self.initial_protocol = state.initial_protocol();
         self.orders_pipelines_by_slot = orders_pipelines_by_slot(state);
         for leader in &mut self.leaders {
             leader.take_if(|(_, node)| !state.members.contains_key(node));
@@ -84,6 +87,17 @@ impl Routing {
     /// still start on the data, so a node stores nothing new on its own initiative.
     pub fn awaits_protocol(&self) -> bool {
         self.protocol < Versions::OURS.oldest
+    }
+
+    /// Whether the declared keys alone determine the table of a request ID. In an older cluster,
+    /// the keys of one shard share that shard's table, and a retry must keep finding it.
+    pub fn has_request_ids_by_slot(&self) -> bool {
+        self.initial_protocol >= Versions::HOME_REQUEST_IDS
+    }
+
+    /// Whether cluster clients see one primary by default.
+    pub fn shows_one_primary(&self) -> bool {
+        self.initial_protocol >= Versions::ONE_PRIMARY
     }
 
     /// Whether the setting `cluster-pipeline-order` is `slot`. Every request asks for it.

@@ -38,6 +38,9 @@ const REGIONS_VERSION: u8 = 4;
 
 /// The setting with the version of the protocol that the cluster uses.
 pub const PROTOCOL_SETTING: &str = "protocol";
+/// The setting with the protocol version under which the cluster first served. A cluster that began
+/// under 16 or earlier has none.
+pub const INITIAL_PROTOCOL_SETTING: &str = "initial-protocol";
 /// The setting that is `slot` if the commands of cluster clients keep their order only by slot.
 pub const PIPELINE_ORDER_SETTING: &str = "cluster-pipeline-order";
 
@@ -177,7 +180,7 @@ impl MetadataState {
             })
             .collect();
         let nodes: Vec<NodeId> = members.keys().copied().collect();
-        let map = ShardMap::initial(set.pattern, &nodes, set.replicas, set.shards);
+        let map = ShardMap::initial(&set.pattern, &nodes, set.replicas, set.shards);
         // Earlier releases cannot read such a set, so the cluster must never seem open to them.
         let protocol = (set.pattern == Pattern::Striped)
             .then(|| (PROTOCOL_SETTING.to_owned(), Versions::STRIPED_SHARDS.to_string()));
@@ -197,6 +200,12 @@ impl MetadataState {
     /// The peer protocol version that the cluster uses. It never decreases.
     pub fn protocol(&self) -> u8 {
         let known = self.settings.get(PROTOCOL_SETTING).and_then(|version| version.parse().ok());
+        known.unwrap_or(Versions::FIRST)
+    }
+
+    /// The version under which the cluster first served, or `Versions::FIRST` if that is not known.
+    pub fn initial_protocol(&self) -> u8 {
+        let known = self.settings.get(INITIAL_PROTOCOL_SETTING).and_then(|version| version.parse().ok());
         known.unwrap_or(Versions::FIRST)
     }
 
@@ -286,6 +295,10 @@ impl MetadataState {
         // A delayed proposal must not lower the version. Up to 13, released replicas would apply
         // it.
         if name == PROTOCOL_SETTING && self.protocol() > 13 && value.parse().unwrap_or(0) < self.protocol() {
+            return ChangeOutcome::Unchanged;
+        }
+        // A delayed proposal must not change the rules of a cluster that has begun to serve.
+        if name == INITIAL_PROTOCOL_SETTING && self.protocol() >= Versions::PARTS {
             return ChangeOutcome::Unchanged;
         }
         if name == proto::log::migration::SETTING

@@ -1,7 +1,7 @@
 //! One example of each stored form of the cluster metadata, as version 1 writes it. A recorded line
 //! must never change, because existing files must stay readable.
 
-use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern, StoredBootstrap};
+use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern, RestorePlan, StoredBootstrap};
 use metadata::placement::{PlannedReplica, ReplicaSet};
 use metadata::state::{Change, ChangeOutcome, MetadataState};
 use metadata::users::{Rules, UserChange};
@@ -83,6 +83,11 @@ fn each_version_of_the_bootstrap_file_keeps_its_first_placement() {
         ("six members", Pattern::Ring, "123 234 345 456 561 612 123 234"),
         ("six members of version 2", Pattern::Striped, "123 456 234 561 345 612 456 123"),
         ("seven members of version 2", Pattern::Striped, "123 456 712 345 671 234 567 234"),
+        (
+            "six members of version 3",
+            Pattern::Restored(RestorePlan::new(0xabc, &[1, 1, 1, 7, 1, 1, 1, 1], 6, 3)),
+            "456 456 456 123 456 456 456 456",
+        ),
     ] {
         let count = if name.starts_with("six") { 6 } else { 7 };
         let members = (1..=count).map(|id| bootstrap_node(&format!("n{id}"), id)).collect();
@@ -95,7 +100,7 @@ fn each_version_of_the_bootstrap_file_keeps_its_first_placement() {
         let shards = MetadataState::genesis(&stored.set).map.shards;
         let nodes = shards.iter().map(|shard| shard.replicas.iter().map(NodeId::to_string).collect());
         assert_eq!(nodes.collect::<Vec<String>>().join(" "), placement);
-        bytes[0] = 3 - bytes[0];
+        bytes[0] = bytes[0] % 3 + 1;
         assert!(StoredBootstrap::decode(&bytes).is_err(), "damage changes the version");
     }
 }

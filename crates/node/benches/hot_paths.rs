@@ -136,10 +136,10 @@ fn main() {
         "route" => {
             let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
             // Without spare blocks of this size, the allocator's work depends on the heap's past.
-            drop(black_box(sets.iter().map(|set| plan(&set.command, None, routing, 0)).collect::<Vec<_>>()));
+            drop(black_box(sets.iter().map(|set| plan(&set.command, routing, 0)).collect::<Vec<_>>()));
             measured(|| {
                 for command in commands {
-                    drop(black_box(plan(command, None, routing, 0)));
+                    drop(black_box(plan(command, routing, 0)));
                 }
             });
         }

@@ -413,6 +413,16 @@ fn samples() -> Vec<(String, LogEntry)> {
     all.extend(later_actions().into_iter().map(|(name, action)| (name, write(None, action))));
     let later = batches(proposed, position).into_iter().chain(writes_with_details(proposed));
     all.extend(later.map(|(name, entry)| (name.to_owned(), entry)));
+    let id = ClientRequestId::new("web", 7);
+    let outcomes =
+        vec![(position, Outcome::Done { reply: Reply::Int(7), certificate: Certificate::default() })];
+    let commit = BatchCommit { outcomes, ..BatchCommit::default() };
+    let entry =
+        LogEntry::IdentifiedCommit { proposed, commit: Box::new(commit), request_ids: vec![(0, id.clone())] };
+    all.push(("identified commit".to_owned(), entry));
+    let steps = vec![Step::Write(parsed("INCR n")), Step::RequestId(id)];
+    let sub_batch = Box::new(SubBatch { steps, ..SubBatch::default() });
+    all.push(("sub-batch with a request ID".to_owned(), LogEntry::BatchPrepare { proposed, sub_batch }));
     all
 }
 
@@ -494,6 +504,7 @@ fn batches(proposed: Timestamp, position: ChannelPosition) -> [(&'static str, Lo
         participants: vec![GroupId(2), GroupId(4)],
         outcomes: vec![(position, Outcome::Done { reply: Reply::Int(7), certificate })],
         messages: vec![Publication { channel: b("c"), message: b("m"), is_sharded: true }],
+        request_ids: Vec::new(),
     };
     [
         ("batch prepare", LogEntry::BatchPrepare { proposed, sub_batch: Box::new(sub_batch) }),

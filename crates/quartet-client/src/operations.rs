@@ -143,7 +143,7 @@ pub fn mget<K: AsRef<[u8]>>(keys: &[K]) -> Result<Command, Error> {
     Command::new(words, 1, Access::Read)
 }
 
-/// One `MSET` per slot, because a request ID is valid for one shard. The pairs of one slot are
+/// One `MSET` per slot, so that none needs a cross-shard batch. The pairs of one slot are
 /// written atomically, and the last pair of a repeated key wins.
 /// [`Answer::took_effect`](crate::Answer::took_effect) reads each reply.
 ///

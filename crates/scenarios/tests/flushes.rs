@@ -67,7 +67,7 @@ fn a_program_has_the_legacy_flush_until_the_upgrade_is_complete() {
         let commands = vec![script("a b c", "GET a"), request(1, "FLUSHDB").command];
         let command = Command::Transaction { watches: Vec::new(), commands };
         let routing = cluster.cores[0].as_ref().expect("it runs").routing();
-        let plan = format!("{:?}", coordinator::plan::plan(&command, None, routing, 0));
+        let plan = format!("{:?}", coordinator::plan::plan(&command, routing, 0));
         assert!(plan.contains("Sequence") && plan.contains("LegacyFlushDatabase") == is_legacy, "{plan}");
         call(&mut cluster, Request::new(command));
         assert_eq!(call(&mut cluster, request(0, "DBSIZE")), Reply::Int(3));

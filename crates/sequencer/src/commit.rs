@@ -7,6 +7,7 @@
 use crate::batch::Batch;
 use crate::cache::CopyCache;
 use crate::copies::{CopySource, KeyCopy};
+use crate::home_ids::{HomeRequestId, combined_reply};
 use crate::limits::MAX_BATCH_BYTES;
 use crate::{SequencerContext, group_of};
 use bytes::Bytes;
@@ -43,6 +44,12 @@ struct ShardResults {
 impl Batch {
     /// Builds the replies, and queues the commit entry at the home shard.
     pub(crate) fn queue_commit(&mut self, ctx: &mut SequencerContext<'_>) {
+        // A used ID would abort the commit, and no later batch screens a request with a verdict.
+        if let Some(home) = ctx.replica(HOME) {
+            for queued in self.requests.iter_mut().filter(|it| !it.is_live() && !it.is_returned()) {
+                queued.look_up_id(home);
+            }
+        }
         let dots_read = self.dots_read();
         let mut shards = SmallMap::new();
         for (&group, participant) in &mut self.participants {
@@ -54,7 +61,9 @@ impl Batch {
         }
         let participants = self.participants.keys().copied().collect();
         let mut commit = BatchCommit { id: self.id, participants, ..BatchCommit::default() };
-        let mut logged_bytes = 0;
+        // Other requests must not displace the replies that retries need.
+        let mut bytes_with_id = 0;
+        let mut bytes_without_id = 0;
         for index in 0..self.requests.len() {
             let (mut reply, in_shards) =
                 self.reply_of(index, &mut shards, &dots_read, &mut commit.messages, ctx);
@@ -63,10 +72,18 @@ impl Batch {
             reply.written.dedup();
             // Only a failover needs the logged reply. Without it, the outcome is unknown then.
             let bytes = reply.outcome.weight_bytes();
-            let is_logged = bytes <= 256 || logged_bytes + bytes <= MAX_DEDUP_REPLY_BYTES;
-            logged_bytes += if is_logged { bytes } else { 0 };
+            let queued = &self.requests[index];
+            let logged_bytes =
+                if queued.unused_id().is_some() { &mut bytes_with_id } else { &mut bytes_without_id };
+            let is_logged = bytes <= 256 || *logged_bytes + bytes <= MAX_DEDUP_REPLY_BYTES;
+            *logged_bytes += if is_logged { bytes } else { 0 };
             let logged = if is_logged { reply.outcome.clone() } else { Outcome::Failed(Failure::unknown()) };
-            commit.outcomes.push((self.requests[index].position, logged));
+            if let Some(id) = queued.unused_id()
+                && (queued.is_live() || matches!(reply.outcome, Outcome::Done { .. }))
+            {
+                commit.request_ids.push((index as u32, id.clone()));
+            }
+            commit.outcomes.push((queued.position, logged));
             self.replies.push(reply);
         }
         if self.requests.iter().any(|queued| queued.lists_keys) {
@@ -95,6 +112,11 @@ impl Batch {
         let mut dots = Dots::NONE;
         let mut written = Vec::new();
         if let Some(outcome) = queued.verdict.clone() {
+            // The table does not name the shards of the first attempt, so it may be any of them.
+            if let Some(HomeRequestId::Repeated(stored)) = &queued.request_id {
+                dots.join(stored);
+                written.extend(ctx.routing.map().shards.iter().map(|placement| placement.shard.group()));
+            }
             return (SequencerReply { number, outcome, dots, written, keys: Vec::new() }, execution);
         }
         for watch in queued.request.watches() {
@@ -115,7 +137,8 @@ impl Batch {
                     execution += shard.executions.next().unwrap_or_default();
                     shard.replies.next().unwrap_or(Reply::Nil)
                 };
-                Reply::Array(steps.iter().map(reply_to).collect())
+                let replies = steps.iter().map(reply_to).collect();
+                if queued.request_id.is_some() { combined_reply(replies) } else { Reply::Array(replies) }
             }
             (CrossShardRequest::Program(_), Some(ran)) => {
                 dots.join(dots_read);

@@ -9,7 +9,7 @@
 //!
 //! 1. `queue` accepts requests in the order of their write channels, and forms the batch. It
 //!    returns those that have waited long, or need a shard without `availability`, or room for
-//!    `large_replies`.
+//!    `large_replies`. A retry gets its stored reply (`home_ids`).
 //! 2. `programs` runs its scripts, and `loader` gives them `copies` of their keys. For a key that
 //!    this worker lacks, `inputs` chooses between `fetch` and `shipping` the calls to its leader.
 //!    `cache` keeps copies for later batches.
@@ -34,6 +34,7 @@ mod commit;
 mod copies;
 mod fetch;
 mod fractions;
+mod home_ids;
 mod inputs;
 mod key_source;
 mod large_replies;
@@ -279,8 +280,13 @@ impl Sequencer {
             ctx.batch_bytes(),
             ctx.config.planted,
             |queued| {
-                screen(queued, &self.contended, &self.availability, ctx);
-                self.large_replies.screen(queued, ctx.outbox, ctx.now.mono);
+                if let Some(home) = ctx.replica(HOME) {
+                    queued.look_up_id(home);
+                }
+                if queued.is_live() {
+                    screen(queued, &self.contended, &self.availability, ctx);
+                    self.large_replies.screen(queued, ctx.outbox, ctx.now.mono);
+                }
             },
         );
         self.batch = Some(Box::new(Batch::new(self.newest, time, requests, &self.cache, ctx)));

@@ -6,6 +6,7 @@
 //! After a batch, the queue waits briefly for the clients that were just served. Otherwise they
 //! would split into two groups that wait for each other's batches.
 
+use crate::home_ids::HomeRequestId;
 use crate::limits::{MAX_BATCH_BYTES, MAX_SEQUENCER_QUEUE, MAX_SEQUENCER_QUEUE_BYTES};
 use crate::request_ids::{Fit, IdentifiedWrites};
 use group::leader::{Acceptance, AcceptedWrites, ClosedSeries, longest_wait};
@@ -22,7 +23,7 @@ use proto::request::timing::Execution;
 use proto::time::Mono;
 use proto::values::reply::Reply;
 use shard::DedupTable;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use worker::limits::MAX_BATCH_REQUESTS;
 use worker::outcomes::{failure_for, plain};
@@ -37,6 +38,8 @@ pub(crate) struct Queued {
     pub(crate) position: ChannelPosition,
     series: Series,
     pub(crate) request: CrossShardRequest,
+    /// The request ID that the home shard keeps for it.
+    pub(crate) request_id: Option<HomeRequestId>,
     /// Whether its reply lists the keys that it wrote.
     pub(crate) lists_keys: bool,
     /// Its outcome, if it will not be executed.
@@ -89,7 +92,7 @@ impl Queued {
         self.series != Series::NONE
     }
 
-    fn is_returned(&self) -> bool {
+    pub(crate) fn is_returned(&self) -> bool {
         self.verdict.as_ref().is_some_and(|verdict| verdict.as_return().is_some())
     }
 
@@ -146,6 +149,7 @@ impl Queue {
         self.waiting.push_back(Queued {
             position: forward.position,
             series: forward.series,
+            request_id: HomeRequestId::of(forward.client, &request),
             request,
             lists_keys,
             verdict,
@@ -225,10 +229,15 @@ impl Queue {
         let mut bytes = 0;
         let mut limit = MAX_BATCH_REQUESTS;
         let mut identified = IdentifiedWrites::default();
+        let mut home_ids = BTreeSet::new();
         let closed = self.closed.get_or_insert_default();
         while batch.len() < 16 * MAX_BATCH_REQUESTS
             && let Some(next) = self.waiting.front_mut()
         {
+            // A second attempt needs the outcome of the first.
+            if next.unused_id().is_some_and(|id| !home_ids.insert(id.clone())) {
+                break;
+            }
             if closed.contains(&next.position, next.series) {
                 next.give_back(ReturnReason::Follows);
             } else if self.is_backlogged && now >= next.busy_at.due(excused) {

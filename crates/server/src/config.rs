@@ -263,9 +263,9 @@ impl Config {
     }
 
     /// The number of workers.
-    pub fn wanted_cores(&self, shards: u32) -> u8 {
+    pub fn wanted_cores(&self) -> u8 {
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-        self.cores.unwrap_or(default_cores(cpus, shards))
+        self.cores.unwrap_or(default_cores(cpus))
     }
 
     /// Validates the settings. The error explains how to fix them.
@@ -473,10 +473,10 @@ fn check_host(option: &str, host: &str) -> Result<(), ServerError> {
 /// this many the first is already the busiest.
 pub const MAX_DEFAULT_CORES: usize = 8;
 
-/// One CPU is left to the disk threads and the kernel. Workers beyond the number of shards would be
-/// mostly idle.
-fn default_cores(cpus: usize, shards: u32) -> u8 {
-    (cpus - 1).min(shards as usize).clamp(1, MAX_DEFAULT_CORES) as u8
+/// One CPU is left to the disk threads and the kernel. A worker without a shard still serves
+/// clients.
+fn default_cores(cpus: usize) -> u8 {
+    (cpus - 1).clamp(1, MAX_DEFAULT_CORES) as u8
 }
 
 #[cfg(test)]
@@ -485,10 +485,8 @@ mod tests {
 
     #[test]
     fn only_the_option_gives_more_than_eight_workers() {
-        let defaults =
-            [(1, 32), (4, 32), (64, 32), (64, 2)].map(|(cpus, shards)| default_cores(cpus, shards));
-        assert_eq!(defaults, [1, 3, 8, 2]);
-        assert_eq!(Config { cores: Some(32), ..Config::new("data".into()) }.wanted_cores(32), 32);
+        assert_eq!([1, 4, 64].map(default_cores), [1, 3, 8]);
+        assert_eq!(Config { cores: Some(32), ..Config::new("data".into()) }.wanted_cores(), 32);
     }
 
     fn error_of(change: impl Fn(&mut Config)) -> String {

@@ -52,5 +52,6 @@ pub use disk::{DataDirDisk, private, rebuild};
 pub use error::ServerError;
 pub use os::cgroup::automatic_memory_limit_bytes;
 pub use startup::open_node::open_node_error;
+pub use startup::restore::OpenBackup;
 pub use startup::run;
 pub use startup::stored_settings::{Layout, stored_layout};

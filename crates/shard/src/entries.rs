@@ -101,6 +101,9 @@ impl ShardMachine {
 
     #[inline]
     fn apply(&mut self, at: Timestamp, mut entry: Option<&mut LogEntry>) -> Applied {
+        if let Some(entry @ LogEntry::IdentifiedCommit { .. }) = entry.as_deref_mut() {
+            crate::batch::request_ids::decide_commit(&self.dedup.ids, entry);
+        }
         if let Some((replica, rebuild, base)) = entry.as_deref().and_then(admitted_by) {
             match (self.rebuilds.take_in(replica, rebuild), base) {
                 (false, _) => {}
@@ -166,6 +169,9 @@ impl ShardMachine {
         }
         if let (Some(before), Some(entry)) = (before, entry.as_deref()) {
             self.keep_versions(before, entry, &applied);
+        }
+        if let Some(history) = &mut self.change_history {
+            history.complete(at);
         }
         self.fit_versions();
         self.enforce_quota();
@@ -243,6 +249,8 @@ impl ShardMachine {
             LogEntry::Quota { quota, seed, .. } => self.set_quota(*quota, *seed, at),
             LogEntry::Rules { version, .. } => legacy::rules::apply_entry(self, *version),
             LogEntry::HintOrigins { nodes, .. } => self.set_hint_origins(nodes),
+            // `decide_commit` has replaced it.
+            LogEntry::IdentifiedCommit { .. } => instruments::impossible(),
             LogEntry::Empty { .. }
             | LogEntry::Metadata { .. }
             | LogEntry::Rebuilt { .. }
@@ -288,7 +296,9 @@ pub(super) fn writes_of<'a>(entry: &'a LogEntry, batches: &'a Batches) -> Few<&'
         LogEntry::Write { action: EntryAction::Atomic(transaction), .. } => transaction.writes().collect(),
         LogEntry::Tentative { operation, .. } => SmallVec::from([&operation.write]),
         LogEntry::BatchOutcome { committed: Some(_), id, .. } => of_batch(*id),
-        LogEntry::BatchCommit { commit, .. } => of_batch(commit.id),
+        LogEntry::BatchCommit { commit, .. } | LogEntry::IdentifiedCommit { commit, .. } => {
+            of_batch(commit.id)
+        }
         LogEntry::Write { action: EntryAction::LegacyCommit(_), .. } | LogEntry::LegacyDecided { .. } => {
             batches.legacy.applied_by(entry).into_iter().flat_map(Transaction::writes).collect()
         }

@@ -124,6 +124,7 @@ impl StateMachine {
             | LogEntry::LegacyDecided { .. }
             | LogEntry::LegacyFinished { .. }
             | LogEntry::BatchCommit { .. }
+            | LogEntry::IdentifiedCommit { .. }
             | LogEntry::BatchOutcome { .. }
             | LogEntry::RecordChanges { .. }
             | LogEntry::RecordScopes { .. }

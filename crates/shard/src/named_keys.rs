@@ -57,6 +57,7 @@ pub fn name_keys(entry: &LogEntry, mut report: impl FnMut(&Bytes)) -> Named {
         | LogEntry::Expire { .. }
         | LogEntry::Promises { .. }
         | LogEntry::BatchCommit { .. }
+        | LogEntry::IdentifiedCommit { .. }
         | LogEntry::BatchOutcome { .. } => Named::OnlyThese,
         LogEntry::Metadata { .. }
         | LogEntry::GcFloor { .. }

@@ -175,7 +175,9 @@ impl Replay {
             return Ok(());
         }
         let participants = match &entry {
-            Some(LogEntry::BatchCommit { commit, .. }) => Some(commit.participants.clone()),
+            Some(LogEntry::BatchCommit { commit, .. } | LogEntry::IdentifiedCommit { commit, .. }) => {
+                Some(commit.participants.clone())
+            }
             _ => None,
         };
         // The state before a sub-batch that waits cannot be completed without this entry.

@@ -26,13 +26,14 @@ fn watchers_detect_the_bugs_of_watches() {
 }
 
 /// Random pipelines catch these.
-const ORDER_BUGS: [Planted; 7] = [
+const ORDER_BUGS: [Planted; 8] = [
     Planted::PassesOtherShard,
     Planted::NewsIgnored,
     Planted::HeldReadNeverTooOld,
     Planted::DirectReadPassesRead,
     Planted::BatchedIdUnchecked,
     Planted::BatchedIdNotStored,
+    Planted::CommittedIdNotStored,
     Planted::BatchedWritesShareVersion,
 ];
 

@@ -109,8 +109,12 @@ pub(crate) struct Start {
     /// Number of shards; fixed at bootstrap [default: 32]
     #[arg(long, value_name = "N")]
     pub(crate) shards: Option<u32>,
+    /// Begin a new cluster with the newest backup or archive in this directory or s3://BUCKET/PATH;
+    /// every initial member needs it, and restores only its own replicas
+    #[arg(long, value_name = "LOCATION")]
+    pub(crate) restore_from: Option<PathBuf>,
     /// Number of worker threads, each with its own shards and clients; can change between restarts
-    /// [default: CPUs minus one, at most 8 and one per shard]
+    /// [default: CPUs minus one, at most 8]
     #[arg(long, value_name = "N", env = "QUARTET_CORES")]
     pub(crate) cores: Option<u8>,
     /// Failure domain of this node, such as a machine, rack or building; a shard's replicas are

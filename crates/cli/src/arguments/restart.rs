@@ -36,6 +36,7 @@ outcomes! {
     bootstrap_expect: Refused("A node that has always been alone needs a `--join` with empty nodes, which then join it. Any other node ignores the number"),
     replicas: Overridden("The [cluster setting](#cluster-settings) wins"),
     shards: Overridden("Only a [restore](../operations/recovery.md#restore) changes the number"),
+    restore_from: Overridden("The node keeps its data, and does not read the location"),
     requirepass_file: Overridden("[Stored passwords](../operations/security.md#the-default-and-admin-users) of `default` win, but a stored `nopass` does not"),
     hold_upgrade: Overridden("A cluster that has finished its upgrade cannot go back"),
     config: TakesEffect,

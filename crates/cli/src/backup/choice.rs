@@ -17,7 +17,7 @@ use console::terminal::progress::Progress;
 use console::terminal::time;
 use proto::hlc::Timestamp;
 use server::backup::archive::ChainReplay;
-use server::backup::{self, Files, Options, Restored};
+use server::backup::{self, Files, Options, RestoreSource, Restored};
 use std::path::Path;
 
 /// A source that is ready to be restored.
@@ -65,6 +65,28 @@ impl Loaded {
         options: &Options,
         progress: &mut Progress,
     ) -> Result<Restored, Failure> {
+        self.warn_of_unobserved_change(progress);
+        let each = |shard| progress.show(format_args!("restoring shard {shard}"));
+        let restored = match &self.replay {
+            Some(replay) => replay.restore(&mut self.files, data, options, each),
+            None => backup::restore(&mut self.files, data, options, each),
+        };
+        restored.map_err(rejected)
+    }
+
+    /// The source from which an initial member restores its own replicas.
+    pub(super) fn into_source(mut self, progress: &mut Progress) -> Result<RestoreSource, Failure> {
+        self.warn_of_unobserved_change(progress);
+        let source = match self.replay.take() {
+            Some(replay) => replay.into_source(self.files),
+            None => RestoreSource::of_backup(self.files).map_err(rejected)?,
+        };
+        let at = time::utc(Timestamp(source.manifest().at));
+        progress.eprint(format_args!("--restore-from has found {}, as of {at}", self.origin));
+        Ok(source)
+    }
+
+    fn warn_of_unobserved_change(&self, progress: &mut Progress) {
         if let Some((from, to)) = self.replay.as_ref().and_then(ChainReplay::unobserved_change) {
             progress.eprint(format_args!(
                 "warning: users or settings changed between {} and {}, while the archiver was held up; the new cluster has the earlier ones",
@@ -72,12 +94,6 @@ impl Loaded {
                 time::utc(to)
             ));
         }
-        let each = |shard| progress.show(format_args!("restoring shard {shard}"));
-        let restored = match &self.replay {
-            Some(replay) => replay.restore(&mut self.files, data, options, each),
-            None => backup::restore(&mut self.files, data, options, each),
-        };
-        restored.map_err(rejected)
     }
 }
 

@@ -28,7 +28,7 @@ mod stored_backup;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use restore::restore;
+pub(crate) use restore::{newest_source, restore};
 
 use crate::arguments::Backup;
 use console::connect::access::Access;

@@ -1,7 +1,7 @@
 //! `restore`: chooses among a backup, an archive and the data directories of stopped nodes, and
 //! reports what the new cluster has.
 
-use super::choice::Choice;
+use super::choice::{Choice, Loaded};
 use super::sources::{Sources, Wanted};
 use super::{rejected, store};
 use crate::admin::settings;
@@ -12,8 +12,9 @@ use console::terminal::values::size;
 use console::terminal::{output, time};
 use metadata::Change;
 use proto::hlc::Timestamp;
+use server::ServerError;
 use server::backup::stopped::{DataDirs, Findings, SalvageError, is_data_dir};
-use server::backup::{Options, Restored, Selection};
+use server::backup::{Options, RestoreSource, Restored, Selection};
 use std::collections::BTreeMap;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -64,6 +65,32 @@ fn report_size(restored: &Restored, selection: &Selection, progress: &mut Progre
     }
 }
 
+/// What `start --restore-from` restores: the state that `restore` would choose without options.
+pub(crate) fn newest_source(location: &Path) -> Result<RestoreSource, ServerError> {
+    let find = || {
+        let sources = Sources::find(store::open(location)?, Wanted::Latest, None)?;
+        if sources.clusters().next().is_none() && sources.backups().next().is_none() {
+            let place = sources.store().place("");
+            return Err(Failure::bad_input(format!(
+                "{place} has no backup and no archive; specify a location that `quartet backup` has written to"
+            )));
+        }
+        let choice = Choice::latest(&sources, now())?;
+        let mut progress = Progress::new(false);
+        for remark in choice.remarks(false) {
+            progress.eprint(format_args!("{remark}"));
+        }
+        choice.load(&mut progress, Loaded::into_source)
+    };
+    find().map_err(|failure: Failure| {
+        ServerError::new(format!("--restore-from: {}", failure.message.unwrap_or_default()))
+    })
+}
+
+fn now() -> Timestamp {
+    Timestamp::from_wall_ms(jiff::Timestamp::now().as_millisecond().try_into().unwrap_or(0))
+}
+
 fn of_location(
     location: &Path,
     arguments: &Restore,
@@ -84,8 +111,7 @@ fn of_location(
     }
     let time = converted.or(time.map(|time| time.at));
     let sources = Sources::find(store, time.map_or(Wanted::Latest, Wanted::At), cluster.as_deref())?;
-    let now = Timestamp::from_wall_ms(jiff::Timestamp::now().as_millisecond().try_into().unwrap_or(0));
-    let choice = time.map_or_else(|| Choice::latest(&sources, now), |at| Choice::at(&sources, at))?;
+    let choice = time.map_or_else(|| Choice::latest(&sources, now()), |at| Choice::at(&sources, at))?;
     let restored = choice.load(progress, |mut loaded, progress| {
         Ok((loaded.restore(data, options, progress)?, loaded.origin))
     })?;

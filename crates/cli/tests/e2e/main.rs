@@ -55,6 +55,7 @@ mod probes;
 mod quorum_loss;
 mod rebuild;
 mod replacement;
+mod restore_from;
 mod script_limits;
 mod secrets;
 mod sentinel;

@@ -1,6 +1,7 @@
 //! The plan of a request: its operations, its path, and its order with the connection's others.
 //!
-//! A request is planned when it is first in its queue, and again after a return.
+//! A request is planned when it is first in its queue, and again after a return or once its new
+//! cluster has a protocol version.
 
 use crate::connections::OrderingClass;
 use crate::life_cycle::Record;
@@ -8,8 +9,8 @@ use crate::life_cycle::schedule::unsupported_level;
 use crate::pipelining::SequencedKind;
 use crate::plan::{Gather, Operation};
 use crate::precedence::UnaskedWait;
-use crate::transactions::cross_shard;
 use crate::transactions::script_paths::ScriptHash;
+use crate::transactions::{cross_shard, request_ids};
 use crate::{invalid, plan};
 use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId};
@@ -54,7 +55,7 @@ impl RequestPlan {
         routing: &Routing,
     ) -> Result<Self, Failure> {
         let body = &record.body;
-        let (mut gather, mut operations) = plan::plan(&body.command, body.client.as_ref(), routing, seed)?;
+        let (mut gather, mut operations) = plan::plan(&body.command, routing, seed)?;
         if let Some(shards) = &body.shards {
             operations
                 .retain(|(group, _)| group.shard().is_some_and(|shard| shards.contains(&(shard.0 as u16))));
@@ -72,6 +73,11 @@ impl RequestPlan {
         let steps = record.schedule.set_steps(&body.ladder, &body.command, is_read);
         let strongest = steps.first().ok_or_else(|| unsupported_level(&body.command, &body.ladder))?.level;
         let weakest = steps.last().map_or(strongest, |step| step.level);
+        if body.client.is_some() && !operations.is_empty() && !routing.awaits_protocol() {
+            let is_strong = !only_reads && !weakest.is_weak();
+            (gather, operations) =
+                request_ids::route(&body.command, (gather, operations), is_strong, routing, seed)?;
+        }
         if !is_read && weakest.is_weak() {
             let replicas = |group: &GroupId| routing.replicas(*group).len();
             let fewest = operations.iter().map(|(group, _)| replicas(group)).min().unwrap_or(1);
@@ -112,7 +118,8 @@ impl RequestPlan {
         } else if spans_shards && !strongest.is_weak() {
             planned.sequenced(cross_shard::of_plan(&body.command, (gather, operations))?)
         } else {
-            RequestPlan { gather, operations, scripts: ScriptHash::of(body, routing), ..planned }
+            let scripts = ScriptHash::of(body, &operations, routing);
+            RequestPlan { gather, operations, scripts, ..planned }
         })
     }
 

@@ -126,7 +126,10 @@ impl Coordinator {
         let record = self.requests.get_mut(id).or_else(impossible)?;
         // A sub-request runs alone, in the turn of its parent.
         let is_ordered = record.parent.is_none();
-        let reason = if let State::Parked(reason) = record.state() {
+        // A plan depends on the protocol version, so one from before it is made again.
+        let reason = if let State::Parked(reason) = record.state()
+            && (reason != Reason::Protocol || self.conditions.awaits_protocol())
+        {
             reason
         } else {
             match RequestPlan::new(record, self.me.node(), self.seed, routing) {

@@ -63,7 +63,7 @@ pub(crate) fn timed_out(action: &EntryAction) -> Failure {
 }
 
 /// The plan of a program.
-fn of_program(program: Program) -> Plan {
+pub(super) fn of_program(program: Program) -> Plan {
     plan_of(Gather::Single, CrossShardRequest::Program(program))
 }
 
@@ -117,7 +117,7 @@ fn split(
             steps.extend(group.zip(Blocking::clone(blocking).into_one()));
         }
         other => {
-            let (how, operations) = plan::plan(other, None, routing, seed)?;
+            let (how, operations) = plan::plan(other, routing, seed)?;
             return append(operations, steps).map(|()| how);
         }
     }

@@ -7,10 +7,12 @@
 
 use crate::life_cycle::Record;
 use crate::limits::MAX_OBSERVED_SCRIPTS;
-use crate::plan::Gather;
+use crate::plan::{Gather, Operation};
 use crate::transactions::cross_shard;
 use crate::transactions::hot_keys::HotKeys;
 use metadata::routing::Routing;
+use proto::ids::GroupId;
+use proto::log::entry::EntryAction;
 use proto::request::command::{Command, Request};
 use proto::time::Mono;
 use proto::values::database::Database;
@@ -28,8 +30,16 @@ pub(crate) enum ScriptHash {
 
 impl ScriptHash {
     /// `None` if the request has no script that may go on over several shards.
-    pub(crate) fn of(request: &Request, routing: &Routing) -> Option<ScriptHash> {
-        if request.client.is_some() || routing.map().shards.len() == 1 {
+    pub(crate) fn of(
+        request: &Request,
+        operations: &[(GroupId, Operation)],
+        routing: &Routing,
+    ) -> Option<ScriptHash> {
+        let keeps_its_id = || {
+            matches!(operations, [(group, Operation::Atomic(EntryAction::Run(program)))]
+                if program.can_take_id_to_sequencer(*group, routing.protocol()))
+        };
+        if request.client.is_some() && !keeps_its_id() || routing.map().shards.len() == 1 {
             return None;
         }
         let mut hash = None;

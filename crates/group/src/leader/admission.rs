@@ -68,6 +68,8 @@ pub(crate) struct Admitter<'a> {
     /// Whether all entries before this batch are applied.
     pub(crate) is_quiet: bool,
     pub(crate) protocol: u8,
+    /// See `Routing::has_request_ids_by_slot`.
+    pub(crate) has_request_ids_by_slot: bool,
     pub(crate) growing: &'a mut GroupGrowth,
     pub(crate) memory: &'a mut Memory,
     pub(crate) scripts: &'a mut Option<Box<dyn Interpreter>>,
@@ -259,6 +261,8 @@ impl Admitter<'_> {
                 let Some(mut copy) = copy.or_else(|| is_first.then(fresh).map(Box::new)) else {
                     return Admission::Wait;
                 };
+                let stays_in_slot = forward.client.is_some() && self.has_request_ids_by_slot;
+                copy.confine_to(if stays_in_slot { program.only_slot() } else { None });
                 let Some(ran) = self.run(forward.position, program, &mut copy) else {
                     self.locks.blocked_script = Some(forward.position);
                     return self.blocked(forward);
@@ -267,8 +271,11 @@ impl Admitter<'_> {
                 if ran.needs_stored_versions {
                     return Admission::Wait;
                 }
-                // The sequencer has no table of request IDs.
-                if ran.is_elsewhere && forward.series != Series::NONE && forward.client.is_none() {
+                if ran.is_elsewhere
+                    && forward.series != Series::NONE
+                    && (forward.client.is_none()
+                        || program.can_take_id_to_sequencer(self.group, self.protocol))
+                {
                     reached(Mark::ScriptReturned);
                     return self.give_back(forward, ReturnReason::NeedsSequencer);
                 }

@@ -184,7 +184,7 @@ pub(crate) fn push_entry(
         &mut Proposal::Left(origin, since) => LogEntry::Left { proposed, origin, since },
         &mut Proposal::Stepped(by_ms) => LogEntry::Stepped { proposed, by_ms },
         Proposal::SubBatch(sub_batch) => LogEntry::BatchPrepare { proposed, sub_batch: take(sub_batch) },
-        Proposal::BatchCommit(commit) => LogEntry::BatchCommit { proposed, commit: take(commit) },
+        Proposal::BatchCommit(commit) => LogEntry::of_commit(proposed, take(commit)),
         &mut Proposal::BatchOutcome { id, committed, is_awaited } => {
             LogEntry::BatchOutcome { is_awaited, proposed, id, committed }
         }

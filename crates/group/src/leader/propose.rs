@@ -101,6 +101,7 @@ impl Group {
             lead: ctx.facts.clock_lead(),
             is_quiet,
             protocol: ctx.facts.routing.protocol(),
+            has_request_ids_by_slot: ctx.facts.routing.has_request_ids_by_slot(),
             growing: &mut self.growing,
             memory: ctx.memory,
             scripts: ctx.scripts,

@@ -36,6 +36,7 @@ use datatypes::{aborts, work};
 use loaded_keys::LoadedKeys;
 use maps::SmallMap;
 use proto::hlc::Timestamp;
+use proto::ids::Slot;
 use proto::limits::MAX_SCRIPT_BUDGET;
 use proto::log::entry::EntryAction;
 use proto::ops::{ScriptResult, Step, Transaction, Write, keys_of_step, keys_of_write};
@@ -54,7 +55,7 @@ use worker::notifications::SubscriberCounts;
 
 /// The reply of a program that accessed a key of another shard. Clients see it only for idempotent
 /// writes.
-const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
+const ELSEWHERE: &str = "ERR this script uses a key of another shard or slot than its KEYS, which its request ID does not allow; nothing was applied: declare all its keys, or give them one {hash tag}";
 
 /// The reply to a script that triggered a panic.
 const PANICKED: &str = "ERR internal error while running the script; nothing was applied: please report this, with the log of the shard's leader";
@@ -120,6 +121,8 @@ pub struct Sandbox {
     at: Timestamp,
     /// How far that time is ahead of Unix time.
     lead: ClockLead,
+    /// The only slot that the next program may access.
+    slot: Option<Slot>,
     /// How many entries of the batch it contains.
     entries: usize,
     /// The work units that its programs have used.
@@ -157,6 +160,7 @@ impl Sandbox {
             lead: ClockLead::default(),
             state,
             loaded: None,
+            slot: None,
             entries: 0,
             units: 0,
             bytes: 0,
@@ -168,6 +172,11 @@ impl Sandbox {
     /// Sets the lead with which the commands of scripts are converted (`unix_time`).
     pub fn set_lead(&mut self, lead: ClockLead) {
         self.lead = lead;
+    }
+
+    /// Lets the programs access only this slot, or with `None` the whole shard.
+    pub(crate) fn confine_to(&mut self, slot: Option<Slot>) {
+        self.slot = slot;
     }
 
     /// From now on, the placeholder for a script's command is the last known reply to it. That is
@@ -438,7 +447,7 @@ mod tests {
         };
         let program =
             Program { watches: Vec::new(), parts: vec![Part::Script(script)], is_transaction: false };
-        let shard = ShardState::new(proto::ids::Slot(0), 1);
+        let shard = ShardState::new(Slot(0), 1);
         let mut sandbox = Sandbox::for_keys_of(&shard, Timestamp::from_wall_ms(1), Versions::OURS.newest);
         sandbox.run(
             &program,

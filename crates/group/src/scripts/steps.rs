@@ -22,6 +22,9 @@ impl Run<'_> {
     /// Whether the sandbox can have the keys of these slots. `None` stands for all slots.
     pub(super) fn has(&self, slots: Option<Vec<Slot>>) -> bool {
         let Source::Shard(shard) = self.source else { return true };
+        if let Some(only) = self.sandbox.slot {
+            return slots.is_some_and(|slots| slots.iter().all(|slot| *slot == only));
+        }
         match slots {
             Some(slots) => slots.iter().all(|slot| shard.covers(*slot)),
             None => shard.slot_count() == SLOT_COUNT,

@@ -11,9 +11,11 @@
 //! port. One message type is enough: each node repeats its whole view, so loss, duplication and
 //! reordering only cause delay.
 //!
-//! A message with a set has the version of the set's [`Pattern`], and any other has version 1.
+//! A message with a set has the version of the set's [`Pattern`]. Any other has version 1, or 3 if
+//! its sender restores a backup. In version 3, the payload ends with the [`RestorePlan`].
 
-use super::pattern::Pattern;
+use super::pattern::{Pattern, RESTORING_VERSION};
+use super::restore_plan::RestorePlan;
 use super::set::{BootstrapNode, BootstrapSet};
 use crate::address::Address;
 use crate::limits::MAX_BOOTSTRAP_MESSAGE_BYTES;
@@ -24,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The newest bootstrap message version of this build.
-pub const BOOTSTRAP_VERSION: u8 = 2;
+pub const BOOTSTRAP_VERSION: u8 = RESTORING_VERSION;
 /// Bytes before the payload.
 pub const HEADER_BYTES: usize = 16;
 const MAGIC: &[u8; 4] = b"QTB1";
@@ -40,6 +42,9 @@ pub struct BootstrapMessage {
     pub replicas: u32,
     /// Its `--shards`.
     pub shards: u32,
+    /// The plan for its `--restore-from`.
+    #[serde(skip)]
+    pub restore: Option<RestorePlan>,
     /// Its round number, which starts at a random value and increases every 200 ms.
     pub round: u64,
     /// The address to which this was sent.
@@ -150,6 +155,7 @@ impl BootstrapMessage {
             expect: 0,
             replicas: 0,
             shards: 0,
+            restore: None,
             round: 0,
             dialed,
             aliases: Vec::new(),
@@ -182,7 +188,7 @@ impl BootstrapMessage {
         if buffer.len() < HEADER_BYTES {
             return Ok(None);
         }
-        if Pattern::of_version(buffer[4]).is_none() {
+        if !(1..=BOOTSTRAP_VERSION).contains(&buffer[4]) {
             return Err(MessageError::Version(buffer[4]));
         }
         let length = u32::from_le_bytes(buffer[8..12].try_into().expect("four bytes")) as usize;
@@ -196,14 +202,16 @@ impl BootstrapMessage {
     pub fn encode(&self) -> Bytes {
         let mut out = vec![0; HEADER_BYTES];
         postcard::to_extend(self, &mut out).expect("writing to memory cannot fail");
+        let pattern = match &self.stage {
+            Stage::Confirmed { set } | Stage::Bootstrapped { set } | Stage::Welcome { set, .. } => {
+                set.pattern.clone()
+            }
+            _ => self.restore.clone().map_or(Pattern::Ring, Pattern::Restored),
+        };
+        pattern.encode_rest(&mut out);
         let length = u32::try_from(out.len() - HEADER_BYTES).expect("a bootstrap message is small");
         out[..4].copy_from_slice(MAGIC);
-        out[4] = match &self.stage {
-            Stage::Confirmed { set } | Stage::Bootstrapped { set } | Stage::Welcome { set, .. } => {
-                set.pattern.version()
-            }
-            _ => 1,
-        };
+        out[4] = pattern.version();
         out[8..12].copy_from_slice(&length.to_le_bytes());
         let checksum = crc32c::crc32c_append(crc32c::crc32c(&out[..12]), &out[HEADER_BYTES..]);
         out[12..16].copy_from_slice(&checksum.to_le_bytes());
@@ -219,16 +227,16 @@ impl BootstrapMessage {
         if crc32c::crc32c_append(crc32c::crc32c(&bytes[..12]), &bytes[HEADER_BYTES..]) != checksum {
             return Err(MessageError::Checksum);
         }
-        let mut message = match postcard::take_from_bytes::<BootstrapMessage>(&bytes[HEADER_BYTES..]) {
-            Ok((message, [])) if message.is_valid() => message,
-            _ => return Err(MessageError::Payload),
-        };
+        let (mut message, rest) = postcard::take_from_bytes::<BootstrapMessage>(&bytes[HEADER_BYTES..])
+            .map_err(|_| MessageError::Payload)?;
+        let pattern = Pattern::decode(bytes[4], rest).ok_or(MessageError::Payload)?;
+        message.restore = pattern.restore_plan().cloned();
         if let Stage::Confirmed { set } | Stage::Bootstrapped { set } | Stage::Welcome { set, .. } =
             &mut message.stage
         {
-            set.pattern = Pattern::of_version(bytes[4]).ok_or(MessageError::Version(bytes[4]))?;
+            set.pattern = pattern;
         }
-        Ok(message)
+        if message.is_valid() { Ok(message) } else { Err(MessageError::Payload) }
     }
 
     fn is_valid(&self) -> bool {

@@ -41,6 +41,7 @@ mod join_check;
 mod joining;
 mod message;
 mod pattern;
+mod restore_plan;
 mod round;
 mod set;
 #[cfg(test)]
@@ -50,5 +51,6 @@ pub use join_check::{JoinCheck, JoinCheckOutput, Probe};
 pub use joining::{JoinOutput, Joining, Welcome};
 pub use message::{BOOTSTRAP_VERSION, BootstrapMessage, HEADER_BYTES, MessageError, Stage};
 pub use pattern::Pattern;
+pub use restore_plan::RestorePlan;
 pub use round::{BootstrapOptions, BootstrapRound, Input, Output, ProposedIdentity};
 pub use set::{BootstrapNode, BootstrapSet, StoredBootstrap};

@@ -4,8 +4,13 @@
 //! computes the groups' first configurations from it, and replays their logs on those. Another
 //! formula needs another pattern, and with it a new version of the bootstrap set.
 
+use super::restore_plan::RestorePlan;
+
+/// The version of the files and messages that end with a [`RestorePlan`].
+pub(super) const RESTORING_VERSION: u8 = 3;
+
 /// How bootstrap assigns shards to the ring of initial members.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Pattern {
     /// Each shard begins one node after the previous one, so a node gets runs of adjacent shards.
     #[default]
@@ -13,6 +18,8 @@ pub enum Pattern {
     /// Each shard begins after the last node of the previous one, so a node's shards are far apart.
     /// They then belong to different workers, each of which has a range of shards.
     Striped,
+    /// The shards begin with the data of a backup, and are placed by their sizes.
+    Restored(RestorePlan),
 }
 
 impl Pattern {
@@ -22,7 +29,7 @@ impl Pattern {
     }
 
     /// The position of a shard's first replica. The others are on the following nodes.
-    pub(crate) fn first_node(self, shard: usize, nodes: usize, replicas: usize) -> usize {
+    pub(crate) fn first_node(&self, shard: usize, nodes: usize, replicas: usize) -> usize {
         match self {
             Pattern::Ring => shard % nodes,
             Pattern::Striped => {
@@ -31,19 +38,41 @@ impl Pattern {
                 let pass = (1..nodes).find(|shards| (shards * replicas).is_multiple_of(nodes));
                 (shard * replicas + shard / pass.unwrap_or(nodes)) % nodes
             }
+            Pattern::Restored(plan) => plan.first_node(shard),
         }
+    }
+
+    /// The plan of a restored cluster.
+    pub fn restore_plan(&self) -> Option<&RestorePlan> {
+        if let Pattern::Restored(plan) = self { Some(plan) } else { None }
     }
 
     /// The version of the files and messages that contain a set with this pattern.
-    pub(super) fn version(self) -> u8 {
+    pub(super) fn version(&self) -> u8 {
         match self {
             Pattern::Ring => 1,
             Pattern::Striped => 2,
+            Pattern::Restored(_) => RESTORING_VERSION,
         }
     }
 
-    pub(super) fn of_version(version: u8) -> Option<Pattern> {
-        [Pattern::Ring, Pattern::Striped].into_iter().find(|pattern| pattern.version() == version)
+    /// Appends what the version does not tell.
+    pub(super) fn encode_rest(&self, out: &mut Vec<u8>) {
+        if let Some(plan) = self.restore_plan() {
+            postcard::to_extend(plan, out).expect("writing to memory cannot fail");
+        }
+    }
+
+    /// The pattern of a file or message with this version, which ends with these bytes.
+    pub(super) fn decode(version: u8, rest: &[u8]) -> Option<Pattern> {
+        match (version, rest) {
+            (1, []) => Some(Pattern::Ring),
+            (2, []) => Some(Pattern::Striped),
+            (RESTORING_VERSION, _) if let Ok((plan, [])) = postcard::take_from_bytes(rest) => {
+                Some(Pattern::Restored(plan))
+            }
+            _ => None,
+        }
     }
 }
 
@@ -57,7 +86,7 @@ mod tests {
     /// The shards of each node.
     fn shards_by_node(pattern: Pattern, nodes: u64, replicas: u32, shards: u32) -> Vec<Vec<u32>> {
         let nodes: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
-        let map = ShardMap::initial(pattern, &nodes, replicas, shards);
+        let map = ShardMap::initial(&pattern, &nodes, replicas, shards);
         let on = |node| map.shards.iter().filter(move |it| it.replicas.contains(node)).map(|it| it.shard.0);
         nodes.iter().map(|node| on(node).collect()).collect()
     }

@@ -3,6 +3,7 @@
 //! The cluster id identifies a set. A proposer generates a new id at each start and confirms at
 //! most one set, so no two sets share an id.
 
+use super::message::BOOTSTRAP_VERSION;
 use super::pattern::Pattern;
 use crate::address::Address;
 use crate::limits::MAX_BOOTSTRAP_MESSAGE_BYTES;
@@ -40,7 +41,8 @@ pub struct BootstrapSet {
     pub replicas: u32,
     /// Number of shards.
     pub shards: u32,
-    /// The first placement. It is encoded as the version of the enclosing file or message.
+    /// The first placement. It is encoded as the version and the end of the enclosing file or
+    /// message.
     #[serde(skip)]
     pub pattern: Pattern,
 }
@@ -85,6 +87,9 @@ impl BootstrapSet {
         if !(1..=MAX_SHARDS).contains(&self.shards) {
             return Err(format!("{} shards; expected 1 to {MAX_SHARDS}", self.shards));
         }
+        if self.pattern.restore_plan().is_some_and(|plan| !plan.fits(self.shards, self.members.len())) {
+            return Err("the placement is for other shards or members".to_owned());
+        }
         Ok(())
     }
 
@@ -117,7 +122,8 @@ impl StoredBootstrap {
     pub fn encode(&self) -> Bytes {
         let mut out = vec![self.set.pattern.version(), 0, 0, 0, 0];
         postcard::to_extend(self, &mut out).expect("writing to memory cannot fail");
-        let checksum = checksum_of(self.set.pattern, &out[5..]);
+        self.set.pattern.encode_rest(&mut out);
+        let checksum = checksum_of(out[0], &out[5..]);
         out[1..5].copy_from_slice(&checksum.to_le_bytes());
         out.into()
     }
@@ -127,28 +133,27 @@ impl StoredBootstrap {
         if bytes.len() > MAX_BOOTSTRAP_MESSAGE_BYTES {
             return Err(DecodeError::TooLong);
         }
-        let pattern = match bytes.first() {
+        let version = match bytes.first() {
             None | Some(0) => return Err(DecodeError::Damaged),
-            Some(&version) => Pattern::of_version(version).ok_or(DecodeError::Version(version))?,
+            Some(&version @ ..=BOOTSTRAP_VERSION) => version,
+            Some(&version) => return Err(DecodeError::Version(version)),
         };
         let (head, payload) = bytes.split_at_checked(5).ok_or(DecodeError::Damaged)?;
         let checksum = u32::from_le_bytes(head[1..5].try_into().expect("four bytes"));
-        if checksum_of(pattern, payload) != checksum {
+        if checksum_of(version, payload) != checksum {
             return Err(DecodeError::Damaged);
         }
-        let Ok((mut stored, [])) = postcard::take_from_bytes::<StoredBootstrap>(payload) else {
+        let Ok((mut stored, rest)) = postcard::take_from_bytes::<StoredBootstrap>(payload) else {
             return Err(DecodeError::Damaged);
         };
-        stored.set.pattern = pattern;
+        stored.set.pattern = Pattern::decode(version, rest).ok_or(DecodeError::Damaged)?;
         stored.set.check().map_err(DecodeError::Broken)?;
         Ok(stored)
     }
 }
 
 /// From version 2 on the checksum covers the version, so that damage cannot change the pattern.
-fn checksum_of(pattern: Pattern, payload: &[u8]) -> u32 {
-    match pattern {
-        Pattern::Ring => crc32c::crc32c(payload),
-        Pattern::Striped => crc32c::crc32c_append(crc32c::crc32c(&[pattern.version()]), payload),
-    }
+fn checksum_of(version: u8, payload: &[u8]) -> u32 {
+    let start = if version == 1 { 0 } else { crc32c::crc32c(&[version]) };
+    crc32c::crc32c_append(start, payload)
 }

@@ -1,7 +1,7 @@
 //! Creates a data directory from a backup of another cluster.
 //!
-//! The node is the only member of a new cluster. Its shards start with snapshots, so its first
-//! start recovers them as if it had run before. Other nodes join later.
+//! Its replicas start with snapshots, so its first start recovers them as if it had run before. The
+//! node is the only member of a new cluster, or one of several that restore the same backup.
 //!
 //! Invariant: the identity is written last, and a data directory without one belongs to no node. So
 //! an interrupted restore starts over with an empty data directory.
@@ -10,9 +10,9 @@
 
 use bytes::Bytes;
 use consensus::bootstrap_point;
-use metadata::Change;
 use metadata::bootstrap::{BootstrapSet, StoredBootstrap};
-use metadata::map::{ShardMap, ShardPlacement};
+use metadata::map::ShardPlacement;
+use metadata::{Change, MetadataState};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
 use proto::log::entry::LogEntry;
@@ -44,15 +44,14 @@ impl<E> RestoreError<E> {
     }
 }
 
-/// The state machine of a shard without any data, for this node.
+/// The state machine of a shard without any data.
 pub fn empty_shard(place: &ShardPlacement) -> StateMachine {
     let count = place.last_slot.0 - place.first_slot.0 + 1;
-    StateMachine::before_log(place.first_slot, count).with_initial_members(vec![NODE])
+    StateMachine::before_log(place.first_slot, count).with_initial_members(place.replicas.clone())
 }
 
-/// Fills an empty data directory. `state_of` returns the initial state of a shard
-/// ([`StateMachine::take_over`]), and is called for each shard in slot order. The cluster applies
-/// `changes` to its metadata at its first start.
+/// Fills an empty data directory for the only member of a set, as [`write_replicas`] does, and
+/// stores its identity.
 ///
 /// # Errors
 /// The disk failed, or a state could not be loaded. The data directory is then unusable.
@@ -61,42 +60,59 @@ pub fn restore<E>(
     set: BootstrapSet,
     changes: &[Change],
     segment_sizes: SegmentSizes,
-    mut state_of: impl FnMut(&ShardPlacement) -> Result<StateMachine, E>,
+    state_of: impl FnMut(&ShardPlacement) -> Result<StateMachine, E>,
 ) -> Result<(), RestoreError<E>> {
+    write_replicas(disk, &set, NODE, changes, segment_sizes, state_of)?;
     let cluster = set.cluster;
-    let node = NODE;
-    let incarnation = Incarnation(0);
-    let map = ShardMap::even(&[NODE], 1, set.shards);
+    let bootstrap_record = StoredBootstrap { set, bootstrapped: true }.encode();
+    let identity = Identity { cluster, node: NODE, incarnation: Incarnation(0), cores: 1, bootstrap_record };
+    identity::store(disk, &identity).map_err(RestoreError::data_dir)
+}
+
+/// Writes the replicas that a set gives to this member. `state_of` returns the initial state of a
+/// shard ([`StateMachine::take_over`]), and is called for each of them in slot order. The cluster
+/// applies `changes` to its metadata at its first start; this returns the index of the last.
+///
+/// # Errors
+/// The disk failed, or a state could not be loaded.
+pub fn write_replicas<E>(
+    disk: &mut dyn Disk,
+    set: &BootstrapSet,
+    node: NodeId,
+    changes: &[Change],
+    segment_sizes: SegmentSizes,
+    mut state_of: impl FnMut(&ShardPlacement) -> Result<StateMachine, E>,
+) -> Result<LogIndex, RestoreError<E>> {
+    let genesis = MetadataState::genesis(set);
+    let replica = ReplicaId::of(ReplicaNumber::INITIAL, node);
     data_dir::store(disk, &DataDirState { phase: Phase::Begun, ..DataDirState::FIRST })
         .map_err(RestoreError::data_dir)?;
-    let owner = LogOwner { cluster, node, incarnation, core: 0 };
+    let owner = LogOwner { cluster: set.cluster, node, incarnation: Incarnation(0), core: 0 };
     let (mut log, _) = Log::open_sized(disk, &owner, segment_sizes).map_err(RestoreError::data_dir)?;
-    for place in &map.shards {
+    for place in genesis.map.shards.iter().filter(|place| place.replicas.contains(&node)) {
         let machine = state_of(place).map_err(RestoreError::State)?;
         let group = place.shard.group();
-        let point = write(disk, group, &machine).map_err(RestoreError::data_dir)?;
-        let replica = ReplicaId::of(ReplicaNumber::INITIAL, NODE);
+        let point = write(disk, place, &machine).map_err(RestoreError::data_dir)?;
         log.push(Record::ReplicaCreated { group, replica });
         log.push(Record::SnapshotMark { group, index: point.index, term: point.term, reset: true });
         let state = HardState { term: point.term, vote: ReplicaId(0), commit: point.index };
         log.push(Record::HardState { group, state });
     }
-    push_changes(&mut log, changes);
+    if genesis.metadata_replicas().contains(&node) {
+        push_changes(&mut log, replica, changes);
+    }
     if let Some((batch, ops)) = log.seal() {
         storage::disk::run(disk, &ops).map_err(RestoreError::data_dir)?;
         log.completed(batch);
     }
-    let bootstrap_record = StoredBootstrap { set, bootstrapped: true }.encode();
-    let identity = Identity { cluster, node, incarnation, cores: 1, bootstrap_record };
-    identity::store(disk, &identity).map_err(RestoreError::data_dir)
+    Ok(LogIndex(bootstrap_point(Vec::new()).index.0 + changes.len() as u64))
 }
 
-/// Starts the metadata group's log with committed changes. A snapshot would also fix the node's
+/// Starts the metadata group's log with committed changes. A snapshot would also fix a sole node's
 /// addresses, which are not known until its first start.
-fn push_changes(log: &mut Log, changes: &[Change]) {
+fn push_changes(log: &mut Log, replica: ReplicaId, changes: &[Change]) {
     let group = GroupId::METADATA;
-    let replica = ReplicaId::of(ReplicaNumber::INITIAL, NODE);
-    let SnapshotPoint { index: initial_point, term, .. } = bootstrap_point(vec![replica]);
+    let SnapshotPoint { index: initial_point, term, .. } = bootstrap_point(Vec::new());
     let entry = |(change, index): (&Change, u64)| {
         let entry = LogEntry::Metadata { proposed: Timestamp::ZERO, change: change.encode() };
         let data = postcard::to_vec(&entry).expect("writing to memory cannot fail").into();
@@ -110,11 +126,18 @@ fn push_changes(log: &mut Log, changes: &[Change]) {
 }
 
 /// Writes a shard as a snapshot of the new cluster. Returns its position in the new log.
-fn write(disk: &mut dyn Disk, group: GroupId, machine: &StateMachine) -> Result<SnapshotPoint, DiskError> {
-    let initial_point = bootstrap_point(vec![ReplicaId::of(ReplicaNumber::INITIAL, NODE)]);
+fn write(
+    disk: &mut dyn Disk,
+    place: &ShardPlacement,
+    machine: &StateMachine,
+) -> Result<SnapshotPoint, DiskError> {
+    let mut voters: Vec<ReplicaId> =
+        place.replicas.iter().map(|node| ReplicaId::of(ReplicaNumber::INITIAL, *node)).collect();
+    voters.sort_unstable();
+    let initial_point = bootstrap_point(voters);
     let point = SnapshotPoint { index: LogIndex(initial_point.index.0 + 1), term: Term(1), ..initial_point };
     let content = machine.freeze();
-    let mut writer = SnapshotWriter::new(group, point.clone(), content.slots, content.tables);
+    let mut writer = SnapshotWriter::new(place.shard.group(), point.clone(), content.slots, content.tables);
     while let Some(ops) = writer.next(PIECE_BYTES) {
         storage::disk::run(disk, &ops)?;
     }

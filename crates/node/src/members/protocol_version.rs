@@ -9,7 +9,7 @@
 //! The metadata group's leader proposes the version. It need not consider a cluster that the
 //! previous release keeps below the oldest version, because the driver stops a node that meets one.
 
-use metadata::state::{Change, PROTOCOL_SETTING};
+use metadata::state::{Change, INITIAL_PROTOCOL_SETTING, PROTOCOL_SETTING};
 use proto::ids::NodeId;
 use proto::peer::versions::Versions;
 use proto::time::Mono;
@@ -54,10 +54,18 @@ pub(crate) fn may_raise_version(facts: &Facts) -> bool {
     member_versions(facts).all(|newest| newest.is_none_or(|newest| newest >= next))
 }
 
+/// Proposes a version. For a new cluster it is also the initial one, unless the previous release
+/// must be able to share the cluster.
 pub(crate) fn propose_version(facts: &Facts, outbox: &mut Outbox, version: u8) {
-    let name = PROTOCOL_SETTING.to_owned();
+    let is_new = facts.routing.awaits_protocol() && !facts.config.initial_versions.is_empty();
     let value = version.to_string();
-    outbox.propose_to_metadata(&facts.routing, &Change::Setting { name, value });
+    let change = if is_new && version > Versions::PARTS {
+        let names = [INITIAL_PROTOCOL_SETTING, PROTOCOL_SETTING];
+        Change::Settings(names.map(|name| (name.to_owned(), value.clone())).into())
+    } else {
+        Change::Setting { name: PROTOCOL_SETTING.to_owned(), value }
+    };
+    outbox.propose_to_metadata(&facts.routing, &change);
 }
 
 /// The newest version that all members offer, if this node knows it.

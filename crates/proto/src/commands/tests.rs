@@ -219,7 +219,7 @@ fn with_sets_request_id_and_deadline_and_checks_the_key() {
     assert_eq!(error_of("WITH k linearizable FAST DO get k"), "ERR syntax error");
     assert!(error_of("WITH k linearizable ID a:0 DO incr k").starts_with("ERR ID must be"));
     assert!(error_of("WITH k linearizable ID a:1 DO get k").starts_with("ERR ID requires a write"));
-    assert!(error_of("WITH a linearizable ID a:1 DO mset a 1 b 2").starts_with("ERR ID requires a write"));
+    assert!(error_of("WITH a linearizable ID a:1 DO blpop a 1").starts_with("ERR ID requires a write"));
     assert!(error_of("WITH k linearizable DEADLINE 0 DO get k").starts_with("ERR DEADLINE must be"));
     assert!(error_of("WITH k linearizable DO ping").starts_with("ERR WITH does not support"));
     assert!(

@@ -86,9 +86,9 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
         watch.stored = None;
         command = Command::Changes(watch);
     }
-    if client.is_some() && !matches!(command, Command::Write { .. } | Command::Script(_)) {
+    if client.is_some() && !command.takes_request_id() {
         return Err(Reply::error(
-            "ERR ID requires a write whose keys are in one slot, or a script; it must not block",
+            "ERR ID requires a write or a script; it must not block, and XREADGROUP of several slots needs COUNT",
         ));
     }
     let mut request = Request { session, wants_token: meta != Meta::Off, client, ..Request::new(command) };

@@ -185,6 +185,10 @@ pub struct BatchCommit {
     pub outcomes: Vec<(ChannelPosition, Outcome)>,
     /// The Pub/Sub messages of the requests.
     pub messages: Vec<Publication>,
+    /// The request IDs that it uses, each with the index of its outcome. Only
+    /// `LogEntry::IdentifiedCommit` stores them.
+    #[serde(skip)]
+    pub request_ids: Vec<(u32, ClientRequestId)>,
 }
 
 impl SubBatch {
@@ -232,5 +236,6 @@ impl BatchCommit {
         64 + 4 * self.participants.len()
             + self.outcomes.iter().map(|(_, outcome)| 48 + outcome.weight_bytes()).sum::<usize>()
             + self.messages.iter().map(message).sum::<usize>()
+            + self.request_ids.iter().map(|(_, id)| 32 + id.client.len()).sum::<usize>()
     }
 }

@@ -453,9 +453,29 @@ pub enum LogEntry {
         /// The members that have no listed origin.
         nodes: Vec<NodeId>,
     },
+    /// Like `BatchCommit`, for a batch with request IDs. It aborts the batch instead if the home
+    /// shard has seen one of them.
+    IdentifiedCommit {
+        /// As for `BatchCommit`.
+        proposed: Timestamp,
+        /// The commit.
+        commit: Box<BatchCommit>,
+        /// Its `request_ids`.
+        request_ids: Vec<(u32, ClientRequestId)>,
+    },
 }
 
 impl LogEntry {
+    /// The entry that commits a batch.
+    pub fn of_commit(proposed: Timestamp, mut commit: Box<BatchCommit>) -> LogEntry {
+        let request_ids = std::mem::take(&mut commit.request_ids);
+        if request_ids.is_empty() {
+            LogEntry::BatchCommit { proposed, commit }
+        } else {
+            LogEntry::IdentifiedCommit { proposed, commit, request_ids }
+        }
+    }
+
     /// The leader's clock when it proposed the entry.
     pub fn proposed(&self) -> Timestamp {
         match self {
@@ -481,6 +501,7 @@ impl LogEntry {
             | LogEntry::LegacyDecided { proposed, .. }
             | LogEntry::BatchPrepare { proposed, .. }
             | LogEntry::BatchCommit { proposed, .. }
+            | LogEntry::IdentifiedCommit { proposed, .. }
             | LogEntry::BatchOutcome { proposed, .. }
             | LogEntry::LegacyFinished { proposed, .. } => *proposed,
         }
@@ -496,7 +517,7 @@ impl LogEntry {
     /// Whether these bytes encode the sub-batch or the commit of a batch, for which all cross-shard
     /// requests wait.
     pub fn is_urgent(bytes: &[u8]) -> bool {
-        matches!(bytes, [13 | 14, ..])
+        matches!(bytes, [13 | 14 | 24, ..])
     }
 }
 
@@ -576,6 +597,8 @@ mod tests {
         };
         assert!(is_urgent(LogEntry::BatchPrepare { proposed, sub_batch: Default::default() }));
         assert!(is_urgent(LogEntry::BatchCommit { proposed, commit: Default::default() }));
+        let commit = Default::default();
+        assert!(is_urgent(LogEntry::IdentifiedCommit { proposed, commit, request_ids: vec![] }));
         let id = BatchId::default();
         assert!(!is_urgent(LogEntry::BatchOutcome { is_awaited: true, proposed, id, committed: None }));
         assert!(!is_urgent(LogEntry::LegacyFinished { proposed, ids: vec![] }));

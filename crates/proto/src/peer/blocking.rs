@@ -5,6 +5,8 @@ use crate::ops::{
     ListWrite, Read, SortedSetWrite, Step, StreamCursor, StreamRead, StreamWrite, StringWrite, Write,
 };
 
+use crate::ops::keys_of_write;
+use crate::request::command::Across;
 use crate::values::slots::slot_of;
 use crate::values::stream_id::StreamId;
 use bytes::Bytes;
@@ -37,6 +39,17 @@ impl Blocking {
     /// overtakes no other client.
     pub fn takes_lock(&self) -> bool {
         matches!(self.tries[..], [(_, Step::Write(Write::String(_)))])
+    }
+
+    /// The command as one write, which can have a request ID, unless it may wait. One write cannot
+    /// return a stream in parts either, so a read of streams needs `COUNT`.
+    pub fn as_single_write(&self) -> Option<Across> {
+        if self.timeout_ms != Some(0) || self.takes_lock() {
+            return None;
+        }
+        let step = self.clone().into_one().filter(|step| !step.drains_streams())?;
+        let keys = keys_of_write(step.as_write()?)?.into_iter().cloned().collect();
+        Some(Across { keys, step })
     }
 
     /// All operations as one, for a shard that has all slots.

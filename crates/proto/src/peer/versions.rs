@@ -50,6 +50,12 @@ impl Versions {
     pub const BATCHED_REQUEST_IDS: u8 = 17;
     /// The first version with `BatchMessage::PrepareDivisible`.
     pub const DIVIDED_GROWTH: u8 = 17;
+    /// The first version in which the home shard keeps the request IDs of cross-shard writes.
+    pub const HOME_REQUEST_IDS: u8 = 17;
+    /// The first version whose new clusters show cluster clients one primary.
+    pub const ONE_PRIMARY: u8 = 17;
+    /// The first version in which the initial members of a cluster can restore a backup.
+    pub const RESTORING_MEMBERS: u8 = 17;
 
     // Every peer supports the following versions. Logs may have entries from before them, and those
     // keep their effect.

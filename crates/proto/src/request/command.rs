@@ -173,6 +173,17 @@ fn are_weak_steps(commands: &[Command]) -> bool {
 }
 
 impl Command {
+    /// Whether it is a script, or a write of keys that does not block. A transaction may have a
+    /// request ID too.
+    pub fn takes_request_id(&self) -> bool {
+        match self {
+            Command::Write { .. } | Command::Script(_) | Command::MSet { .. } | Command::Del { .. } => true,
+            Command::Across(across) => across.step.as_write().is_some(),
+            Command::Blocking(blocking) => blocking.as_single_write().is_some(),
+            _ => false,
+        }
+    }
+
     /// The only key of a command that supports the weak levels.
     fn weak_key(&self) -> Option<&Bytes> {
         let keys = match self {

@@ -6,17 +6,21 @@
 //! exception is [`Exceeded::CpuTime`].
 
 use crate::acl::Rights;
+use crate::ids::{GroupId, Slot};
 use crate::limits::{
     DEFAULT_SCRIPT_BUDGET, MAX_SCRIPT_CPU_MS, MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_BYTES,
     MAX_SCRIPT_KEY_BYTES, MAX_SCRIPT_MEMORY_BYTES, MAX_SCRIPT_REPLY_BYTES,
 };
-use crate::ops::{Step, Watch};
+use crate::ops::{Step, Watch, keys_of_step};
+use crate::peer::sequencer::HOME;
+use crate::peer::versions::Versions;
 use crate::request::script_calls::Detail;
 use crate::request::script_header::{ALLOW_OOM, Header};
 use crate::resp::Version;
 use crate::scaling::Limit;
 use crate::values::database::Database;
 use crate::values::reply::Reply;
+use crate::values::slots::slot_of;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::sync::Arc;
@@ -126,6 +130,29 @@ impl Program {
             }
             Part::Step(_) | Part::ListReads | Part::ListCalls(_) => None,
         })
+    }
+
+    /// The slot of its declared keys and numbered databases, if they have exactly one.
+    pub fn only_slot(&self) -> Option<Slot> {
+        let mut slots: Vec<Slot> = self.watches.iter().map(|watch| slot_of(&watch.key)).collect();
+        for part in &self.parts {
+            match part {
+                Part::Script(script) => {
+                    slots.extend(script.database.slot());
+                    slots.extend(script.keys.iter().map(|key| slot_of(&script.database.stored(key))));
+                }
+                Part::Step(step) => slots.extend(keys_of_step(step)?.into_iter().map(|key| slot_of(key))),
+                Part::ListReads | Part::ListCalls(_) => {}
+            }
+        }
+        slots.dedup();
+        if let [only] = slots[..] { Some(only) } else { None }
+    }
+
+    /// Whether it may go on at the sequencer although it has a request ID and began in this group.
+    /// Both paths must use the same dedup table.
+    pub fn can_take_id_to_sequencer(&self, group: GroupId, protocol: u8) -> bool {
+        group == HOME && protocol >= Versions::HOME_REQUEST_IDS && self.only_slot().is_none()
     }
 
     /// Whether it contains a script.

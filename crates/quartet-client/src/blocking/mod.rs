@@ -371,7 +371,7 @@ impl Client {
 
     /// Runs any Redis command, given as its name and arguments.
     ///
-    /// A write to a single slot gets a request ID, so it is retried safely. Other writes are
+    /// A write of keys gets a request ID, so it is retried safely. Other writes are
     /// retried only if they were certainly not applied. Commands that depend on a connection, such
     /// as `AUTH` or `WAIT`, fail with `Invalid`, because the client uses a connection pool.
     ///
@@ -395,7 +395,7 @@ impl Client {
     /// Runs data commands as one transaction, and returns an array with the reply or the error of
     /// each. At `causal` and `eventual`, they must all have the same single key.
     ///
-    /// A transaction within one shard gets a request ID, so it is retried safely.
+    /// A transaction gets a request ID, so it is retried safely.
     ///
     /// # Errors
     /// See [`Client::execute`].

@@ -39,7 +39,7 @@ const RETURN_VALUES: &str = "dump get getdel getex getrange getset hget hgetall 
 pub enum Access {
     /// Safe to retry: the command changes nothing.
     Read,
-    /// Safe to retry: the command writes to one slot and has a request ID, assigned by the client
+    /// Safe to retry: the command has a request ID, assigned by the client
     /// or in the caller's own `WITH`. The cluster applies it at most once.
     Numbered,
     /// Not idempotent. The client retries it only if it was certainly not applied.
@@ -172,8 +172,7 @@ impl Command {
             words[0].truncate(at);
         }
         let command = match (&parsed.request.command, key) {
-            (Parsed::Write { .. }, Some(key)) => Command::new(words, key, Access::Numbered),
-            (Parsed::Script(script), Some(key)) if script.may_write => {
+            (command, Some(key)) if command.takes_request_id() && changes(command) => {
                 Command::new(words, key, Access::Numbered)
             }
             (command, Some(key)) if changes(command) => Command::new(words, key, Access::Bare),
@@ -392,13 +391,13 @@ mod tests {
     }
 
     #[test]
-    fn only_single_slot_writes_get_a_request_id() {
+    fn writes_of_keys_get_a_request_id() {
         assert_eq!(access("SET k v"), Access::Numbered);
         assert_eq!(access("INCR k"), Access::Numbered);
         assert_eq!(access("DEL k"), Access::Numbered);
         assert_eq!(access("DEL {t}a {t}b"), Access::Numbered);
-        assert_eq!(access("DEL a b"), Access::Bare);
-        assert_eq!(access("MSET a 1 b 2"), Access::Bare);
+        assert_eq!(access("DEL a b"), Access::Numbered);
+        assert_eq!(access("MSET a 1 b 2"), Access::Numbered);
         assert_eq!(access("FLUSHALL"), Access::Bare);
         assert_eq!(access("GET k"), Access::Read);
         assert_eq!(access("MGET a b"), Access::Read);

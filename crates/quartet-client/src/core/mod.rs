@@ -10,7 +10,7 @@
 //! 3. The driver passes every call to [`Core::finish`], whether it completed or was cancelled.
 //! 4. All calls of one core get their time, as [`Mono`], from the same clock.
 //!
-//! Retries are safe because every write to a single slot has a request ID, and the cluster applies
+//! Retries are safe because every write of keys has a request ID, and the cluster applies
 //! each ID at most once. An ID belongs to a *lane*, which has one write in flight at a time, so it
 //! cannot fall out of the cluster's deduplication window.
 //!

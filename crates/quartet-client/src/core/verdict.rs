@@ -81,7 +81,8 @@ fn classify_error(text: String) -> Verdict {
 /// Whether the node applied nothing because this write cannot have a request ID, or because the
 /// shard cannot check this one.
 pub(crate) fn rejects_request_id(message: &str) -> bool {
-    const PREFIXES: [&str; 4] = [
+    const PREFIXES: [&str; 5] = [
+        "ERR ID requires",
         "ERR a write with a request ID",
         "TRYAGAIN a write with a request ID",
         "ERR a causal or eventual write with a request ID",

@@ -24,7 +24,11 @@ pub(crate) const SETTING: &str = "cluster-node-scope";
 
 /// Whether the setting is on and concerns this connection.
 pub(crate) fn applies(connection: &Connection, core: &Core) -> bool {
-    concerns(connection) && core.metadata().settings.get(SETTING).is_some_and(|value| value == "yes")
+    concerns(connection) && is_on(core)
+}
+
+pub(crate) fn is_on(core: &Core) -> bool {
+    core.metadata().settings.get(SETTING).is_some_and(|value| value == "yes")
 }
 
 /// Whether a connection may be that of a cluster client. Quartet's own clients ask only one node.

@@ -418,7 +418,7 @@ impl RespFrontend {
                 self.shared.statistics.board(),
             ),
             Family::Cluster(command) => {
-                Dispatch::Reply(cluster::run(command, argv, &context, &self.shared, self.me))
+                Dispatch::Reply(cluster::run(connection, command, argv, &context, &self.shared, self.me))
             }
             _ => Dispatch::Reply(server_commands::run(row, argv, &context, &mut self.shared)),
         }

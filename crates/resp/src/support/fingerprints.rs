@@ -17,12 +17,17 @@ use serde::Serialize;
 use std::convert::Infallible;
 use xxhash_rust::xxh3::Xxh3Default;
 
-/// Gives the ID of a request, if it has one, the fingerprint of its command.
+/// Gives the ID of a request, if it has one, the fingerprint of its command. A pop that would try
+/// its slots in turn becomes one write first.
 #[inline]
 pub fn add_fingerprint(request: &mut Request, core: &Core) {
-    if let Some(id) = &mut request.client
-        && core.routing().protocol() >= Versions::EXACT_REPLIES
+    let Some(id) = &mut request.client else { return };
+    if let Command::Blocking(blocking) = &request.command
+        && let Some(write) = blocking.as_single_write()
     {
+        request.command = Command::Across(Box::new(write));
+    }
+    if core.routing().protocol() >= Versions::EXACT_REPLIES {
         id.fingerprint = Some(fingerprint_of(&request.command));
     }
 }

@@ -15,6 +15,7 @@ use proto::log::entry::LogEntry;
 use proto::ops::Watch;
 use proto::peer::Message;
 use proto::peer::eviction::Victims;
+use proto::peer::quota::Quota;
 use proto::peer::sequencer::{BatchMessage, HOME};
 use proto::request::command::Request;
 use proto::request::outcome::Outcome;
@@ -409,6 +410,30 @@ fn a_sub_batch_records_its_write_of_a_key_whose_version_is_the_time_of_the_batch
         after(Planted::Nothing, &[&[record.clone(), prepared(10), commit(20)][..], &again].concat()).bytes()
     };
     assert_eq!(bytes_at(Timestamp(20)), bytes_at(Timestamp(25)));
+}
+
+#[test]
+fn from_protocol_17_the_changes_of_one_time_are_ordered_by_slot() {
+    let keys_in = |version| {
+        let proposed = Timestamp(1);
+        let scope = Some(Scope::Prefix("".into()));
+        let steps = ["SET a 1", "SET b 1", "SET c 1", "DEL b"]
+            .map(|line| parse(&words(line)).expect("it is valid").into_step().expect("it is a step"));
+        let sub_batch =
+            SubBatch { id: ID, attempt: 1, time: ID.time, steps: steps.into(), ..SubBatch::default() };
+        let entries = [
+            LogEntry::Quota { proposed, quota: Quota::of_budget(1 << 20), seed: 1 },
+            LogEntry::Rules { proposed, version },
+            LogEntry::RecordChanges { proposed, scope, max_bytes: 9_000 },
+            LogEntry::BatchPrepare { proposed: Timestamp(10), sub_batch: Box::new(sub_batch) },
+            commit(20),
+        ];
+        let machine = after(Planted::Nothing, &entries);
+        let changes = machine.change_history().expect("it records").after(Timestamp::ZERO);
+        changes.map(|change| format!("{} {}", change.event, change.key.escape_ascii())).collect::<Vec<_>>()
+    };
+    assert_eq!(keys_in(16), ["set a", "set b", "set c", "del b"]);
+    assert_eq!(keys_in(17), ["set b", "del b", "set c", "set a"]);
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod blocked_clients;
 mod bundles;
 mod documents;
 mod fields;
+mod home_request_ids;
 mod large_values;
 mod late_renewals;
 pub(crate) mod locks;

@@ -3,6 +3,7 @@
 //! A backup has one snapshot file per shard (`docs/internals/formats/snapshot.md`), all of the same
 //! point in time, and `manifest.json`, which is written last. `new_cluster` creates one node's data
 //! directory from it. That node is a new cluster with a new id, which other nodes then join.
+//! With `initial_member`, each node of a new cluster restores only its own replicas.
 //!
 //! [`Files`] locates the files. `source` fetches them from each `member` of a running cluster.
 //! `exported_keys` reads their keys, `rdb_export` converts those to an RDB file, and `rdb_jobs`
@@ -12,6 +13,7 @@
 
 pub mod archive;
 pub mod exported_keys;
+mod initial_member;
 pub mod member;
 mod new_cluster;
 pub mod rdb_export;
@@ -21,6 +23,7 @@ pub mod source;
 pub mod stopped;
 pub(crate) mod versions;
 
+pub use initial_member::RestoreSource;
 pub use new_cluster::{Options, Restored, restore};
 pub use selection::Selection;
 

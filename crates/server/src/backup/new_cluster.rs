@@ -13,7 +13,10 @@ use metadata::users::UserChange;
 use metadata::{Address, Change, ChangeOutcome, MetadataState};
 use node::restore::{self, RestoreError};
 use proto::ids::ClusterId;
+use proto::peer::sequencer::HOME;
+use proto::peer::versions::Versions;
 use shard::StateMachine;
+use std::collections::BTreeMap;
 use std::path::Path;
 use storage::log::SegmentSizes;
 
@@ -78,15 +81,16 @@ pub(super) fn create(
         *value = Expectation::Restored { at_s: now_ms / 1_000 }.value();
     }
     let (changes, metadata) = setting_changes(&manifest, &set)?;
-    let mut left_out_keys = 0;
+    let mut left_out_keys = BTreeMap::new();
     let load = &mut |file: &ShardFile| {
         let mut machine = load(file)?;
         if !options.selection.is_everything() {
-            left_out_keys += machine.retain_keys(|slot, key| options.selection.keeps(slot, key)) as u64;
+            let count = machine.retain_keys(|slot, key| options.selection.keeps(slot, key));
+            left_out_keys.insert(file.shard, count as u64);
         }
         Ok(machine)
     };
-    let mut old = OldShards { load, files: &manifest.shards, read: None };
+    let mut old = OldShards::new(load, &manifest.shards, &metadata);
     let mut keys = 0;
     let mut expired_keys = 0;
     let mut data_bytes = 0;
@@ -111,7 +115,7 @@ pub(super) fn create(
     target.finish()?;
     manifest.replicas = metadata.map.replication_factor;
     manifest.settings = metadata.settings;
-    Ok(Restored { manifest, keys, expired_keys, left_out_keys, data_bytes })
+    Ok(Restored { manifest, keys, expired_keys, left_out_keys: left_out_keys.values().sum(), data_bytes })
 }
 
 /// The changes that give a new cluster the backup's settings and users, and the resulting metadata.
@@ -144,21 +148,43 @@ pub(super) fn setting_changes(
     Ok((changes, metadata))
 }
 
-/// The shards of the backup. Each is read once: both maps are in the order of the slots.
-struct OldShards<'a, 'b> {
+/// The shards of the backup. Both maps are in the order of the slots, so each is read once, unless
+/// request IDs must move.
+pub(super) struct OldShards<'a, 'b> {
     load: &'a mut LoadShard<'b>,
     files: &'a [ShardFile],
     /// The shard that was read last, and its index in the list.
     read: Option<(usize, StateMachine)>,
+    /// Whether the retry of a write with several slots may look for its ID in another table. That
+    /// is so if the map chooses the table, and changes. The home shard then gets all IDs, and all
+    /// shards get those of the home shard.
+    moves_ids: bool,
+    /// The old home shard without its keys.
+    home_ids: Option<StateMachine>,
 }
 
-impl OldShards<'_, '_> {
+impl<'a, 'b> OldShards<'a, 'b> {
+    /// `new` is the metadata of the restored cluster.
+    pub(super) fn new(
+        load: &'a mut LoadShard<'b>,
+        files: &'a [ShardFile],
+        new: &MetadataState,
+    ) -> OldShards<'a, 'b> {
+        let moves_ids =
+            new.initial_protocol() < Versions::HOME_REQUEST_IDS && new.map.shards.len() != files.len();
+        OldShards { load, files, read: None, moves_ids, home_ids: None }
+    }
+
     /// The state with which a shard of the new cluster begins.
-    fn slots(&mut self, place: &ShardPlacement) -> Result<StateMachine, ServerError> {
+    pub(super) fn slots(&mut self, place: &ShardPlacement) -> Result<StateMachine, ServerError> {
         let mut new = restore::empty_shard(place);
-        let overlap =
+        let gets_all_ids = self.moves_ids && place.shard.group() == HOME;
+        let overlaps =
             |file: &ShardFile| file.first_slot <= place.last_slot.0 && file.last_slot >= place.first_slot.0;
-        for (at, file) in self.files.iter().enumerate().filter(|(_, file)| overlap(file)) {
+        if self.moves_ids && !overlaps(&self.files[0]) {
+            new.take_over(self.home_ids()?);
+        }
+        for (at, file) in self.files.iter().enumerate().filter(|(_, file)| gets_all_ids || overlaps(file)) {
             if self.read.as_ref().is_none_or(|(last, _)| *last != at) {
                 self.read = None; // only one is in memory at a time
                 self.read = Some((at, (self.load)(file)?));
@@ -166,6 +192,16 @@ impl OldShards<'_, '_> {
             new.take_over(&self.read.as_ref().expect("just read").1);
         }
         Ok(new)
+    }
+
+    fn home_ids(&mut self) -> Result<&StateMachine, ServerError> {
+        if self.home_ids.is_none() {
+            self.read = None;
+            let mut home = (self.load)(&self.files[0])?;
+            home.retain_keys(|_, _| false);
+            self.home_ids = Some(home);
+        }
+        Ok(self.home_ids.as_ref().expect("just read"))
     }
 }
 

@@ -88,8 +88,7 @@ pub(crate) struct Runtime {
 impl Runtime {
     /// Binds every port and starts the HTTP thread.
     pub(crate) fn new(config: &Config) -> Result<Runtime, ServerError> {
-        let max_clients =
-            descriptors::raise_limit(config.max_clients, config.wanted_cores(proto::limits::MAX_SHARDS));
+        let max_clients = descriptors::raise_limit(config.max_clients, config.wanted_cores());
         let resp_std = bind(config, config.resp_port, "--resp-port")?;
         let http_std = bind(config, config.http_port, "--http-port")?;
         let peer_std = bind(config, config.peer_port, "--peer-port")?;

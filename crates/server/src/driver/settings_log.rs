@@ -1,6 +1,6 @@
 //! Logs each change of the cluster's settings, when this node learns of it.
 
-use metadata::state::PROTOCOL_SETTING;
+use metadata::state::{INITIAL_PROTOCOL_SETTING, PROTOCOL_SETTING};
 use proto::values::printable::escape;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,8 @@ impl SettingsLog {
             let old = self.0.get(name);
             let new = settings.get(name);
             // Every new cluster sets its protocol version.
-            if old != new && !(name == PROTOCOL_SETTING && old.is_none()) {
+            let is_first = old.is_none() && [INITIAL_PROTOCOL_SETTING, PROTOCOL_SETTING].contains(&&name[..]);
+            if old != new && !is_first {
                 let name = escape(name);
                 let old = shown(old);
                 let new = shown(new);

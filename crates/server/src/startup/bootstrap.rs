@@ -4,6 +4,7 @@
 //! `metadata::bootstrap` makes the decisions; this module persists them and sends the messages.
 //! Meanwhile Redis clients get `-LOADING`, and HTTP data requests get 503.
 
+use crate::backup::RestoreSource;
 use crate::config::Config;
 use crate::disk::DataDirDisk;
 use crate::driver::runtime::{LINKS, RESP, Runtime};
@@ -97,9 +98,17 @@ pub(crate) fn offers(
 }
 
 /// Stores a set that this node confirms. The offers come first, so that no start finds only the
-/// set.
-fn store(runtime: &Runtime, disk: &mut DataDirDisk, stored: &StoredBootstrap) -> Result<(), ServerError> {
-    let offers = serde_json::to_vec(&offers(runtime, disk, &stored.set)?).expect("it has only numbers");
+/// set. They include this node's own, so that a sole member has one too.
+fn store(
+    runtime: &Runtime,
+    config: &Config,
+    disk: &mut DataDirDisk,
+    stored: &StoredBootstrap,
+) -> Result<(), ServerError> {
+    let mut offers = offers(runtime, disk, &stored.set)?;
+    let own = if config.holds_upgrade { Versions::OURS.oldest } else { Versions::OURS.newest };
+    offers.extend(stored.set.node_id_of(data_dir_id(disk)?).map(|me| (me, own)));
+    let offers = serde_json::to_vec(&offers).expect("it has only numbers");
     replace(disk, OFFERS_FILE, &offers).map_err(|error| unreadable(OFFERS_FILE, error))?;
     replace(disk, BOOTSTRAP_FILE, &stored.encode()).map_err(|error| unreadable(BOOTSTRAP_FILE, error))
 }
@@ -134,6 +143,7 @@ pub(crate) fn run(
     config: &Config,
     disk: &mut DataDirDisk,
     expect: usize,
+    source: Option<&RestoreSource>,
 ) -> Result<BootstrapResult, ServerError> {
     let stored = stored(disk)?;
     let expect = stored.as_ref().map_or(expect, |stored| stored.set.members.len());
@@ -142,11 +152,16 @@ pub(crate) fn run(
         join: config.join.clone(),
         replicas: config.wanted_replicas(),
         shards: config.wanted_shards(),
+        restore: source.map(|source| source.plan(expect, config.wanted_replicas(), config.wanted_shards())),
     };
     let me = local_node(config, data_dir_id(disk)?);
     let is_new = stored.is_none();
     let mut bootstrap = BootstrapRound::new(me, wanted, proposed_identity(), stored);
-    let may_bootstrap = if is_new { open_node::check_new_cluster(config, &runtime.security) } else { Ok(()) };
+    let may_bootstrap = match source {
+        _ if !is_new => Ok(()),
+        Some(source) => open_node::check_member(config, &runtime.security, &source.settings_and_users()?),
+        None => open_node::check_new_cluster(config, &runtime.security),
+    };
     if config.join.is_empty() {
         may_bootstrap.clone()?;
     } else if may_bootstrap.is_err() {
@@ -166,7 +181,7 @@ pub(crate) fn run(
                     Output::Send { to, message } => StartupAction::Send(to, message),
                     Output::Store(set) => {
                         may_bootstrap.clone()?;
-                        store(runtime, disk, &set)?;
+                        store(runtime, config, disk, &set)?;
                         bootstrap.step(now, Input::Stored);
                         continue;
                     }

@@ -8,8 +8,10 @@ mod memory_limit;
 pub(crate) mod open_node;
 mod preflight;
 mod removal;
+pub(crate) mod restore;
 pub(crate) mod stored_settings;
 
+use crate::backup::RestoreSource;
 use crate::config::Config;
 use crate::disk::lock::DataDirLock;
 use crate::disk::threads::DiskThreads;
@@ -30,6 +32,7 @@ use node::Core;
 use proto::ids::{Incarnation, NodeId};
 use proto::request::level::Level;
 use resp::{NodeSetup, RespFrontend};
+use restore::OpenBackup;
 use std::mem::ManuallyDrop;
 use storage::identity::{self, Identity};
 use storage::metadata_copy;
@@ -42,7 +45,7 @@ const LOGS: u16 = 1;
 ///
 /// # Errors
 /// The node cannot start, or had to stop.
-pub fn run(mut config: Config) -> Result<(), ServerError> {
+pub fn run(mut config: Config, backup: Option<OpenBackup<'_>>) -> Result<(), ServerError> {
     config.check()?;
     // Otherwise the first allocation of each thread would take 2 MiB.
     crate::workers::compactor::pause_huge_pages(0);
@@ -58,28 +61,19 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
         );
     }
     let mut disk = DataDirDisk::new(&config.data);
+    restore::settle(&mut disk)?;
     // Reject an unusable data directory before anything else is written or bound.
     let known = identity::load(&mut disk).map_err(|error| ServerError::new(error.to_string()))?;
     let mut runtime = Runtime::new(&config)?;
     let limit = StartingLimit::read(&config, &mut disk, known.as_ref())?;
     let (identity, set, bootstrap) = match known {
-        Some(identity) => restart(&mut runtime, &mut config, &mut disk, identity)?,
-        None => {
-            advertised::settle(&mut config, None)?;
-            match config.expected_nodes() {
-                None if !bootstrap::has_confirmed(&mut disk)? => {
-                    join_cluster(&mut runtime, &config, &mut disk, config.join.clone())?
-                }
-                expect => match bootstrap::run(&mut runtime, &config, &mut disk, expect.unwrap_or_default())?
-                {
-                    BootstrapResult::Bootstrapped(set, bootstrap) => first_start(&mut disk, set, bootstrap)?,
-                    BootstrapResult::Exists(at) => {
-                        tracing::info!("the cluster is already bootstrapped; joining it as a new node");
-                        join_cluster(&mut runtime, &config, &mut disk, at)?
-                    }
-                },
+        Some(identity) => {
+            if backup.is_some() {
+                tracing::info!("--restore-from has no effect, because the node already belongs to a cluster");
             }
+            restart(&mut runtime, &mut config, &mut disk, identity)?
         }
+        None => become_member(&mut runtime, &mut config, &mut disk, backup)?,
     };
     runtime.links.set_identity(LocalIdentity {
         cluster: Some(identity.cluster),
@@ -139,6 +133,31 @@ fn cannot_start(error: impl std::fmt::Display) -> ServerError {
 /// A node's identity and bootstrap set. An initial member also keeps its bootstrap state machine.
 type Membership = (Identity, BootstrapSet, Option<Box<BootstrapRound>>);
 
+/// Bootstraps or joins a cluster, for a data directory without an identity.
+fn become_member(
+    runtime: &mut Runtime,
+    config: &mut Config,
+    disk: &mut DataDirDisk,
+    backup: Option<OpenBackup<'_>>,
+) -> Result<Membership, ServerError> {
+    advertised::settle(config, None)?;
+    let source = backup.map(|open| restore::open(config, open)).transpose()?;
+    let expect = config.expected_nodes();
+    if expect.is_none() && !bootstrap::has_confirmed(disk)? {
+        return join_cluster(runtime, config, disk, config.join.clone());
+    }
+    match bootstrap::run(runtime, config, disk, expect.unwrap_or_default(), source.as_ref())? {
+        BootstrapResult::Bootstrapped(set, bootstrap) => first_start(disk, set, bootstrap, source),
+        BootstrapResult::Exists(at) => {
+            tracing::info!("the cluster is already bootstrapped; joining it as a new node");
+            if source.is_some() {
+                tracing::warn!("--restore-from has no effect, because the cluster already exists");
+            }
+            join_cluster(runtime, config, disk, at)
+        }
+    }
+}
+
 /// Joins an existing cluster and stores the new identity.
 fn join_cluster(
     runtime: &mut Runtime,
@@ -174,12 +193,15 @@ fn first_start(
     disk: &mut DataDirDisk,
     set: BootstrapSet,
     bootstrap: Box<BootstrapRound>,
+    source: Option<RestoreSource>,
 ) -> Result<Membership, ServerError> {
     let id = bootstrap::data_dir_id(disk)?;
     let node = set
         .node_id_of(id)
         .ok_or_else(|| ServerError::new("the cluster was bootstrapped without this node"))?;
+    restore::write_replicas(disk, &set, node, source)?;
     let identity = store_first(disk, &set, node)?;
+    restore::settle(disk)?;
     Ok((identity, set, Some(bootstrap)))
 }
 
@@ -224,7 +246,7 @@ fn restart(
         let expect = set.members.len();
         let replicas = set.replicas;
         let shards = set.shards;
-        let wanted = BootstrapOptions { expect, join: Vec::new(), replicas, shards };
+        let wanted = BootstrapOptions { expect, join: Vec::new(), replicas, shards, restore: None };
         Box::new(BootstrapRound::new(me, wanted, bootstrap::proposed_identity(), Some(stored)))
     });
     Ok((identity, set, bootstrap))
@@ -265,7 +287,7 @@ fn start_cores(
     settings.region.clone_from(&config.region);
     let mut defaults = config.level_ports.iter().map(|(ladder, _)| ladder).chain([&config.http_level]);
     settings.expects_causal = config.expects_causal || defaults.any(|ladder| ladder.has(Level::Causal));
-    settings.cores = config.wanted_cores(settings.bootstrap_set.shards);
+    settings.cores = config.wanted_cores();
     let mut cores = Core::start_all(&settings, disk, runtime.clock.now())
         .map_err(|error| ServerError::new(error.to_string()))?;
     if let Some(region) = &config.region {

@@ -7,6 +7,7 @@
 //! * A new cluster has none. A node with `--join` learns that its cluster is new only when it is
 //!   about to confirm the initial members.
 //! * A joining node gets them when the cluster admits it.
+//! * With `--restore-from`, they are in the backup.
 //! * A restored node has them only in its log, so the driver checks once it has applied that.
 
 use crate::config::Config;
@@ -49,7 +50,12 @@ pub(crate) fn check_restart(
     }
 }
 
-fn check_member(config: &Config, security: &Security, metadata: &MetadataState) -> Result<(), ServerError> {
+/// Checks a node whose cluster has this metadata.
+pub(crate) fn check_member(
+    config: &Config,
+    security: &Security,
+    metadata: &MetadataState,
+) -> Result<(), ServerError> {
     let table = users_of(config).into_table(&metadata.users);
     check_default(security, &table)?;
     // Later, such a user has no clients on other machines, and must not prevent a restart.

@@ -12,6 +12,7 @@
 //! `decided`, and the home shard commits no such batch.
 
 pub(crate) mod locks;
+pub(crate) mod request_ids;
 mod saved_items;
 mod staged;
 pub(crate) mod trial;
@@ -243,7 +244,7 @@ impl ShardMachine {
 
     /// Commits a batch in the home shard, unless its abort came first.
     pub(super) fn commit_batch(&mut self, at: Timestamp, commit: BatchCommit) -> Option<BatchProgress> {
-        let BatchCommit { id, participants, outcomes, messages } = commit;
+        let BatchCommit { id, participants, outcomes, messages, request_ids } = commit;
         if id <= self.batches.decided {
             reached(Mark::BatchCommitTooLate);
             return self.finish_batch(at, id, None);
@@ -259,6 +260,9 @@ impl ShardMachine {
             }
         }
         self.batches.commits.insert(HOME, (id, committed));
+        if !planted.is(Planted::CommittedIdNotStored) {
+            request_ids::remember(&mut self.dedup.ids, at, committed, &request_ids, &outcomes);
+        }
         if !planted.is(Planted::AnswersNotKept) {
             for (position, mut outcome) in outcomes {
                 if let Outcome::Done { certificate, .. } = &mut outcome {

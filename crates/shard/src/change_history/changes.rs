@@ -6,6 +6,7 @@
 
 use instruments::impossible;
 use proto::hlc::Timestamp;
+use proto::values::slots::slot_of;
 use proto::watch::StoredChange;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,6 +88,20 @@ impl Changes {
     pub(super) fn push(&mut self, entry: Entry) {
         self.last_number += 1;
         self.insert((entry.change.at, self.last_number), Box::new(entry));
+    }
+
+    /// Orders the changes of one time by slot, and then as before.
+    pub(super) fn sort_by_slot(&mut self, time: Timestamp) {
+        let of_time = || self.all.range((time, 0)..=(time, u64::MAX));
+        if of_time().is_sorted_by_key(|(_, entry)| slot_of(&entry.change.key)) {
+            return;
+        }
+        let places: Vec<Place> = of_time().map(|(place, _)| *place).collect();
+        let mut entries: Vec<Box<Entry>> = places.iter().filter_map(|place| self.remove(*place)).collect();
+        entries.sort_by_cached_key(|entry| slot_of(&entry.change.key));
+        for (place, entry) in places.into_iter().zip(entries) {
+            self.insert(place, entry);
+        }
     }
 
     fn insert(&mut self, place: Place, entry: Box<Entry>) {

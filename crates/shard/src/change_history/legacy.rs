@@ -1,4 +1,4 @@
-//! The history of changes under protocol 13 and earlier.
+//! The history of changes under earlier protocols.
 
 use super::{Account, ChangeHistory};
 use crate::batch::PreparedSubBatch;
@@ -16,6 +16,11 @@ impl ChangeHistory {
     #[inline]
     pub(super) fn is_legacy(&self) -> bool {
         self.rules < Rules::Quotas
+    }
+
+    /// Up to protocol 16, the changes of one time stayed in the order in which they were applied.
+    pub(super) fn has_legacy_order(&self) -> bool {
+        self.rules < Rules::ExactReplies
     }
 
     /// Follows these rules from now on. The changes of the one queue are charged to their scopes.

@@ -5,10 +5,10 @@
 //! the most bytes loses its oldest. Scopes may take half of the size. A snapshot stores the
 //! accounts in a section of their own.
 //!
-//! Invariants: changes are ordered by commit time, and then as they were applied. For each recorded
-//! scope, the history has every change after its `complete_after`, and with the backlog every
-//! change after its `readable_after`. Changes up to the scope's safe time are final, except that
-//! the oldest are dropped.
+//! Invariants: changes are ordered by commit time, by slot, and then as they were applied. For each
+//! recorded scope, the history has every change after its `complete_after`, and with the backlog
+//! every change after its `readable_after`. Changes up to the scope's safe time are final, except
+//! that the oldest are dropped.
 
 mod changes;
 mod legacy;
@@ -136,6 +136,14 @@ impl ChangeHistory {
         let account = if self.is_legacy() { None } else { self.scopes.account_of(&change.key) };
         self.changes.push(Entry { change, account: Some(account.unwrap_or_default()) });
         self.trim();
+    }
+
+    /// Orders the changes of a time that has all of them. Their IDs then do not depend on how the
+    /// slots are divided among shards.
+    pub(crate) fn complete(&mut self, time: Timestamp) {
+        if !self.has_legacy_order() {
+            self.changes.sort_by_slot(time);
+        }
     }
 
     /// Removes the changes after a time, so that the caller can add them again in another order.

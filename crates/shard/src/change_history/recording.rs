@@ -172,6 +172,7 @@ impl ShardMachine {
         }
         let changed = self.record_trial(history, prepared, committed);
         unseen_expiries.retain(|expiry| !changed.contains(&expiry.change.key));
+        history.complete(committed);
         for entry in later.into_iter().chain(unseen_expiries) {
             history.push_again(entry);
         }

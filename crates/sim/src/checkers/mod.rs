@@ -261,6 +261,7 @@ impl Checkers {
             self.has_undated_writes |= entry.undated > proto::hlc::Timestamp::ZERO;
             self.records.applied(node, &entry);
             let logged = entry.data.clone();
+            used_ids::make_commit_plain(&mut entry);
             self.lost_replies.applied(&mut entry);
             self.oracle.applied(&entry)?;
             self.lifetimes.applied(&mut entry, &mut self.records)?;

@@ -1,5 +1,6 @@
 //! A model of the request IDs that one shard's log has used. Unlike the shard, it forgets none.
 
+use group::AppliedEntry;
 use proto::hlc::Timestamp;
 use proto::log::entry::{ClientRequestId, LogEntry};
 use proto::log::tentative::{Operation, SupersedeReason};
@@ -16,6 +17,16 @@ pub(super) enum Attempt {
     Duplicate,
     /// It is the first, but the shard has mistaken its ID for a used one.
     Mistaken,
+}
+
+/// Replaces a commit with request IDs by a plain one. Only weak writes need the model of IDs, and
+/// none has that of a cross-shard write.
+pub(super) fn make_commit_plain(entry: &mut AppliedEntry) {
+    if let Some(data) = entry.data.as_deref().filter(|data| LogEntry::is_urgent(data))
+        && let Ok(LogEntry::IdentifiedCommit { proposed, commit, .. }) = postcard::from_bytes(data)
+    {
+        entry.data = postcard::to_vec(&LogEntry::BatchCommit { proposed, commit }).ok().map(Into::into);
+    }
 }
 
 /// Whether the shard could not tell the ID of a write from a used one. Only such a match has the

@@ -108,6 +108,7 @@ const TARGETS: &[(Planted, Aim, u64)] = &[
     (Planted::DirectReadPassesRead, Aim::Transactions, 500),
     (Planted::BatchedIdUnchecked, Aim::Transactions, 500),
     (Planted::BatchedIdNotStored, Aim::Transactions, 500),
+    (Planted::CommittedIdNotStored, Aim::Transactions, 500),
     (Planted::BatchedWritesShareVersion, Aim::Transactions, 500),
     (Planted::ReadStarves, Aim::Contention, 200),
     (Planted::PrepareJumpsQueue, Aim::Contention, 200),

@@ -131,7 +131,9 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::BatchPrepare { sub_batch, .. } => {
             Some(format!("prepares {}", sub_batch.writes().map(write).collect::<Vec<_>>().join(", ")))
         }
-        LogEntry::BatchCommit { .. } => Some("commits a batch".to_owned()),
+        LogEntry::BatchCommit { .. } | LogEntry::IdentifiedCommit { .. } => {
+            Some("commits a batch".to_owned())
+        }
         LogEntry::RecordChanges { scope, .. } => Some(format!("records the changes of {scope:?}")),
         LogEntry::RecordScopes { scopes, .. } => Some(format!("records the changes of {scopes:?}")),
         LogEntry::Evict { victims, .. } => Some(format!("evicts {} keys", victims.keys.len())),

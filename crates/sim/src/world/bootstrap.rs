@@ -63,6 +63,7 @@ pub fn wanted(params: &Params, random: &mut Random) -> BootstrapOptions {
         join: (0..known).map(peer_address).collect(),
         replicas: params.replicas as u32,
         shards: params.shards,
+        restore: None,
     }
 }
 

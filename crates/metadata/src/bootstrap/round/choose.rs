@@ -20,7 +20,10 @@ impl BootstrapRound {
         });
         if mine_to_propose && all_agree {
             let set = BootstrapSet {
-                pattern: Pattern::choose(choice.len(), self.options.replicas),
+                pattern: match self.options.restore.clone() {
+                    Some(plan) => Pattern::Restored(plan),
+                    None => Pattern::choose(choice.len(), self.options.replicas),
+                },
                 cluster: self.identity.cluster,
                 token_key: self.identity.token_key,
                 members: choice,
@@ -87,6 +90,7 @@ impl BootstrapRound {
         view.expect as usize == self.options.expect
             && view.replicas == self.options.replicas
             && view.shards == self.options.shards
+            && view.restore == self.options.restore
     }
 
     /// Whether two addresses reply with the same data directory id.

@@ -2,7 +2,7 @@
 
 use super::BootstrapRound;
 use crate::address::Address;
-use crate::bootstrap::{BootstrapMessage, BootstrapNode, BootstrapSet, Stage};
+use crate::bootstrap::{BootstrapMessage, BootstrapNode, BootstrapSet, RestorePlan, Stage};
 use std::fmt::Display;
 
 /// Why the node is waiting. Never empty.
@@ -110,6 +110,13 @@ fn seeking(bootstrap: &BootstrapRound) -> String {
 fn differences(bootstrap: &BootstrapRound, view: &BootstrapMessage) -> Vec<String> {
     let mine = &bootstrap.options;
     let peer = &view.sender.peer;
+    // The other options may come from the backup.
+    let [theirs, ours] = [&view.restore, &mine.restore].map(|plan| plan.as_ref().map(RestorePlan::checksum));
+    if theirs != ours {
+        return vec![format!(
+            "{peer} and this node do not restore the same backup: use --restore-from with the same one on all initial members."
+        )];
+    }
     let mut parts = Vec::new();
     let mut compare = |option: &str, theirs: u64, ours: u64| {
         if theirs != ours {

@@ -14,6 +14,7 @@ mod receive;
 mod send;
 
 use super::message::BootstrapMessage;
+use super::restore_plan::RestorePlan;
 use super::set::{BootstrapNode, BootstrapSet, StoredBootstrap};
 use crate::address::Address;
 use proto::ids::ClusterId;
@@ -48,6 +49,8 @@ pub struct BootstrapOptions {
     pub replicas: u32,
     /// Number of shards. 1 to `MAX_SHARDS`.
     pub shards: u32,
+    /// The plan for these numbers, if the cluster begins with the data of a backup.
+    pub restore: Option<RestorePlan>,
 }
 
 /// Random values that the driver generates at every start. The cluster adopts them if this node

@@ -128,6 +128,7 @@ impl BootstrapRound {
             && set.members.len() == self.options.expect
             && set.replicas == self.options.replicas
             && set.shards == self.options.shards
+            && set.pattern.restore_plan() == self.options.restore.as_ref()
             // No member's data directory has been replaced. A replacement would never confirm the
             // set, and this node cannot withdraw its confirmation.
             && set.members.iter().all(|member| {

@@ -89,6 +89,10 @@ impl BootstrapRound {
             expect: u32::try_from(self.options.expect).unwrap_or(u32::MAX),
             replicas: self.options.replicas,
             shards: self.options.shards,
+            restore: match &self.stored {
+                Some(stored) => stored.set.pattern.restore_plan().cloned(),
+                None => self.options.restore.clone(),
+            },
             round: self.round,
             dialed: to.clone(),
             aliases: heard.map(|heard| heard.dialed.keys().cloned().collect()).unwrap_or_default(),

@@ -200,15 +200,15 @@ fn emptying_is_not_advised_while_an_unreachable_member_may_be_serving() {
 fn mismatched_options_are_logged_with_both_values() {
     for (options, words) in [
         (
-            BootstrapOptions { expect: 5, join: Vec::new(), replicas: 3, shards: 8 },
+            BootstrapOptions { expect: 5, join: Vec::new(), replicas: 3, shards: 8, restore: None },
             "--bootstrap-expect 5, this node with 3",
         ),
         (
-            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 5, shards: 8 },
+            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 5, shards: 8, restore: None },
             "--replicas 5, this node with 3",
         ),
         (
-            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 3, shards: 9 },
+            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 3, shards: 9, restore: None },
             "--shards 9, this node with 8",
         ),
     ] {

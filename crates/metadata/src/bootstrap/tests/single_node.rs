@@ -35,7 +35,7 @@ impl SingleNode {
     fn new(stored: Option<BootstrapSet>) -> SingleNode {
         let join = vec![bootstrap_node(2).peer, bootstrap_node(3).peer];
         let drawn = ProposedIdentity { cluster: ClusterId([1; 16]), token_key: [1; 32] };
-        let wanted = BootstrapOptions { expect: 3, join, replicas: 3, shards: 8 };
+        let wanted = BootstrapOptions { expect: 3, join, replicas: 3, shards: 8, restore: None };
         let stored = stored.map(|set| StoredBootstrap { set, bootstrapped: false });
         let bootstrap = BootstrapRound::new(bootstrap_node(1), wanted, drawn, stored);
         let mut single = SingleNode { bootstrap, now: Mono(0), round: 0, outputs: Vec::new() };
@@ -76,6 +76,7 @@ impl SingleNode {
             heard: echo.iter().map(|&echo| (bootstrap_node(1).id, echo)).collect(),
             knows: Vec::new(),
             stage,
+            restore: None,
         };
         self.step(Input::Message(view));
     }

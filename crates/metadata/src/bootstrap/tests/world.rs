@@ -111,7 +111,7 @@ impl World {
         World {
             random,
             now_ms: 5_000,
-            wanted: BootstrapOptions { expect, join: Vec::new(), replicas: 3, shards: 8 },
+            wanted: BootstrapOptions { expect, join: Vec::new(), replicas: 3, shards: 8, restore: None },
             joins,
             nodes,
             wire: Vec::new(),

@@ -6,6 +6,7 @@
 //! Invariant: a shard is returned only if no entry between its base and the time is missing.
 
 use super::object::{Object, Section};
+use crate::backup::RestoreSource;
 use crate::backup::new_cluster::{self, Options, Restored};
 use crate::backup::{Files, Manifest, ShardFile, read, versions};
 use crate::error::ServerError;
@@ -176,10 +177,20 @@ impl ChainReplay {
         each: impl FnMut(u32),
     ) -> Result<Restored, ServerError> {
         let load = &mut |file: &ShardFile| self.state_of(base, file, &mut |_, _| ());
-        // The cluster has had an archiver, even if its release did not record that.
+        new_cluster::create(self.restored_manifest(), load, data, options, each)
+    }
+
+    /// The source from which the initial members of a new cluster restore the same state.
+    pub fn into_source(self, mut base: impl Files + 'static) -> RestoreSource {
+        let manifest = self.restored_manifest();
+        RestoreSource::new(manifest, Box::new(move |file| self.state_of(&mut base, file, &mut |_, _| ())))
+    }
+
+    /// The cluster has had an archiver, even if its release did not record that.
+    fn restored_manifest(&self) -> Manifest {
         let mut manifest = self.manifest.clone();
         manifest.settings.insert(ARCHIVE.to_owned(), Expectation::Expected.value());
-        new_cluster::create(manifest, load, data, options, each)
+        manifest
     }
 
     /// Counts the keys as of the time, shard by shard, until there are `enough`.

@@ -27,6 +27,7 @@ mod tally;
 use crate::clients::call::Call;
 use crate::clients::raw::RawClient;
 use crate::clients::tasks::TaskId;
+use crate::faults::upgrade::Protocol;
 use crate::runner::verdict::Failure;
 use crate::world::World;
 use crate::world::random::Random;
@@ -110,6 +111,8 @@ pub(crate) struct Transacting {
     /// The usual time of a consensus round.
     round_ns: u64,
     has_weak_writes: bool,
+    /// Whether a write across shards may have a request ID from the start.
+    has_home_request_ids: bool,
     has_cache: bool,
     prefers_counters: bool,
     random: RefCell<Random>,
@@ -211,6 +214,7 @@ impl World {
             nodes: self.nodes(),
             round_ns: self.round_ns(),
             has_weak_writes: self.params.workload.weak.is_on(),
+            has_home_request_ids: self.params.protocol == Protocol::Newest,
             has_cache: self.params.has_cache && self.params.memory_limit_bytes.is_some(),
             prefers_counters: self.params.prefers_counters,
             random: RefCell::new(self.random.fork("transacting", 0)),

@@ -8,6 +8,7 @@ use super::checks::{Stop, number, require};
 use super::client::Transactor;
 use crate::checkers::connection_order::{Access, ConnectionOrder, Kind, Operation};
 use crate::clients::call::Call;
+use crate::workload::lua::script;
 use proto::hlc::Timestamp;
 use proto::log::entry::ClientRequestId;
 use proto::request::level::Level;
@@ -112,16 +113,22 @@ fn write(client: &Transactor, is_by_slot: bool) -> Step {
 
 /// A write as the client packages send it.
 fn write_with_id(client: &Transactor, nth: u64) -> Step {
-    let key = client.random().index(KEYS.len());
+    let [key, other] = two_keys(client);
+    let increments = [key, other].map(|key| format!("INCR {}", KEYS[key]));
     let id = ClientRequestId::new(format!("piped-{}", client.number), client.unique * MAX_CALLS + nth);
     let has_token = client.random().chance(1, 2);
-    let mut call =
-        Call::new(format!("INCR {}", KEYS[key])).with_id(id).after(has_token.then(|| "new".to_owned()));
+    let form = if client.all.has_home_request_ids { client.random().below(6) } else { 5 };
+    let (call, count) = match form {
+        0 => (Call::multi(&increments), 2),
+        1 => (script("pair", 2, &increments), 2),
+        _ => (Call::new(increments[0].clone()), 1),
+    };
+    let mut call = call.with_id(id).after(has_token.then(|| "new".to_owned()));
     call.wants_meta = true;
     Step {
         call,
         kind: if has_token { Kind::WriteWithToken } else { Kind::Write },
-        accesses: vec![(key, false)],
+        accesses: [(key, false), (other, false)][..count].to_vec(),
     }
 }
 

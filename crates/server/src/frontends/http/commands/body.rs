@@ -11,7 +11,6 @@ use bytes::{Bytes, BytesMut};
 use proto::commands::long_arguments::{TooLong, check_arguments, check_length, long_bytes};
 use proto::commands::{ConnectionCommand, Family, Row, ServerCommand, StoredCall, parse_in, resolve};
 use proto::limits::{MAX_COMMAND_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
-use proto::request::command::Command;
 use proto::resp::{Version, encode};
 use proto::values::database::Database;
 use proto::values::reply::Reply;
@@ -162,10 +161,7 @@ impl Commands {
                     row.calls_stored_script() && StoredCall::of(row, argv).is_some()
                 }
                 (Shape::Single, Ok(_)) => {
-                    matches!(
-                        parse_in(database, argv),
-                        Ok(Command::Write { .. } | Command::Script(_)) | Err(_)
-                    )
+                    parse_in(database, argv).ok().is_none_or(|command| command.takes_request_id())
                 }
                 (_, Ok(row)) => {
                     !row.key_positions(argv).is_empty()

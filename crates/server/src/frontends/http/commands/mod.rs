@@ -119,7 +119,7 @@ async fn respond(
         return Ok(([(header::CONTENT_TYPE, encoding.media_type())], body).into_response());
     }
     if options.client.is_some() && !commands.take_request_id(shape, database) {
-        let why = "Idempotency-Key requires one write whose keys are in one slot, a script, or a transaction of commands with keys; nothing was run";
+        let why = "Idempotency-Key requires one write of keys, a script, or a transaction of commands with keys; nothing was run";
         return Err(Problem::bad_request("bad_idempotency_key", why));
     }
     let Options { ladder, max_staleness_ms, deadline_ms, acks, .. } = options;
