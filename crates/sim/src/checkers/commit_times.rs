@@ -11,7 +11,7 @@ use group::AppliedEntry;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log::entry::LogEntry;
-use proto::ops::{StringWrite, Write};
+use proto::ops::{KeyWrite, StringWrite, Write};
 use std::collections::BTreeMap;
 
 /// One shard, up to the newest entry that any replica has applied.
@@ -45,6 +45,7 @@ fn string_key(write: &Write) -> Option<Bytes> {
         Write::String(
             StringWrite::Set { key, .. } | StringWrite::IncrBy { key, .. } | StringWrite::Append { key, .. },
         ) => Some(key.clone()),
+        Write::Key(KeyWrite::Del { keys }) if let [key] = &keys[..] => Some(key.clone()),
         _ => None,
     }
 }

@@ -51,6 +51,8 @@ excuses! {
     /// A weak first attempt matched a shortened hash of IDs, or a hint was below its client's
     /// window.
     MistakenId "mistaken-id" = CONSISTENCY => "A false match supersedes the first attempt of a weak write",
+    /// A weak trim of a list to its last items removed one that an unseen strong write had pushed.
+    LateTrim "late-trim" = CONSISTENCY => "a late `LTRIM` also trims items of strong writes",
     /// A renewed value above 16 KiB was recorded instead of restored.
     LargeValue "large-value" = LIMITS => "32 MiB; 16 KiB if the renewing node fails while it returns",
     /// A renewed value was recorded, because another write had brought its key back first.

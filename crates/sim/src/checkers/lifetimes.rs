@@ -23,8 +23,8 @@ use group::{AppliedEntry, Decision};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log::entry::{EntryAction, LogEntry};
-use proto::log::tentative::{Dot, Operation, SupersedeReason};
-use proto::ops::{HashWrite, StringWrite, WeakSemantics, Write};
+use proto::log::tentative::{Dot, Operation, Origin, SupersedeReason};
+use proto::ops::{HashWrite, ListWrite, StringWrite, WeakSemantics, Write};
 use proto::request::conflict_record::Loss;
 use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,8 +78,9 @@ struct Key {
     strong_attempt: Timestamp,
     /// The last entry that has left it absent.
     deleted: Timestamp,
-    /// The last of those that has found a value. Later entries may have changed nothing.
-    emptied: Timestamp,
+    /// All of those that have found a value, with the origin of a tentative one. Later entries may
+    /// have changed nothing.
+    emptied: Vec<(Timestamp, Option<Origin>)>,
     /// Whether any write has replaced or removed anything.
     has_removals: bool,
     /// The time and the result of each weak change of its expiry, which an older `SET` keeps.
@@ -185,7 +186,7 @@ impl Key {
         if after.is_none() {
             self.deleted = at;
             if before.is_some() {
-                self.emptied = at;
+                self.emptied.push((at, None));
             }
         }
         Change { at, before, after, old, new }
@@ -283,6 +284,9 @@ impl Key {
                 || operation.unforeseen_deadline_ms().is_some_and(|ms| ms <= now_ms);
             let keeps_elements =
                 !old.difference(new).any(is_rivals) || operation.writes().any(names_elements) || has_ended;
+            let is_trim = |write: &Write| matches!(write, Write::List(ListWrite::Trim { .. }));
+            let keeps_elements = Excuse::LateTrim.applies(!keeps_elements && operation.writes().any(is_trim))
+                || keeps_elements;
             keeps_elements && (keeps_expiry || self.strong_expiry <= followed)
         } else {
             require(!operation.replaces_value() || before == after, NO_RETURN, "it replaces a strong write")?;
@@ -330,7 +334,10 @@ impl Key {
                 let spares = !old.is_disjoint(new);
                 let created = if continues || spares { None } else { after.as_ref() };
                 let is_followed = |time: Timestamp| operation.seen < time && time <= follows(operation, *at);
-                let follows_deletion = is_followed(self.deleted) || is_followed(self.emptied);
+                // A write also follows the deletions that its own origin has made since.
+                let by_others = self.emptied.iter().rfind(|(_, by)| *by != Some(operation.dot.origin));
+                let follows_deletion = is_followed(self.deleted)
+                    || self.emptied.last().into_iter().chain(by_others).any(|(time, _)| is_followed(*time));
                 let is_newer =
                     |(time, _): &&(Timestamp, _)| *time >= operation.time && operation.replaces_value();
                 // A later EXPIRE NX extends the lifetime of a SET, and then gives the value its
@@ -422,6 +429,9 @@ impl Key {
                 && writes.last().is_some_and(|write| write.changes_only_expiry())
             {
                 self.note_late_expiry(change, end_ms);
+            }
+            if let Some((_, by)) = self.emptied.last_mut().filter(|(time, _)| *time == change.at) {
+                *by = Some(operation.dot.origin);
             }
             // A new attempt may add an element whose first attempt had no effect.
             self.removed.retain(|it| !own.contains(it) || !change.new.contains(it));

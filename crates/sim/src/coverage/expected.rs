@@ -179,6 +179,11 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     (Family::Messages, "read-index-response", "the library's own; never travels between nodes"),
     (Family::Messages, "transfer-leader", "the library's own; never travels between nodes"),
     (Family::Messages, "replies-full", "only the crowds of the frontend's tests fill that budget"),
+    (
+        Family::Branches,
+        "the commit of a batch was rejected for a request ID",
+        "no script with an ID begins in the home shard and leaves it; `scenarios/tests/rules/home_request_ids.rs` has it",
+    ),
     (Family::Messages, "retired", "it cannot be constructed"),
     (Family::Replies, "Level", "every client asks for a level that its command has"),
     (Family::Branches, "a write of fields lost all of them", "only a write of protocol 15 or earlier can"),

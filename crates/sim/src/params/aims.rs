@@ -132,6 +132,8 @@ aims! {
     LateWrites: "late-writes", 1, offline_worlds::late_writes;
     /// Cross-shard transactions and scripts.
     Transactions: "transactions", 6, worlds::transactions;
+    /// Pipelines of causal writes and reads in several shards, on links that delay or drop frames.
+    Chains: "chains", 0, worlds::chains;
     /// Sequencers that fail while batches are in flight.
     Sequencers: "sequencers", 3, worlds::sequencers;
     /// Waiting times while transactions keep two keys locked.

@@ -197,6 +197,8 @@ pub struct Params {
     pub has_transactors: bool,
     /// Whether they mostly use their counters, on which any lost or repeated request shows.
     pub prefers_counters: bool,
+    /// Whether they only write and read chains of causal writes.
+    pub prefers_chains: bool,
     /// Whether it has those of `workload::pinned`, if its levels and replicas allow that.
     pub pins_sessions: bool,
     /// Whether the transactors contend for two keys after healing.
@@ -308,6 +310,7 @@ impl Params {
             workload: WorkloadParams::draw(&mut draw),
             has_transactors: false,
             prefers_counters: false,
+            prefers_chains: false,
             pins_sessions: false,
             has_contention: false,
             drills: Vec::new(),

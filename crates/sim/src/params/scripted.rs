@@ -81,6 +81,7 @@ impl Params {
             },
             has_transactors: false,
             prefers_counters: false,
+            prefers_chains: false,
             pins_sessions: false,
             has_contention: false,
             drills: Vec::new(),

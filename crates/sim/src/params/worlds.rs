@@ -345,6 +345,20 @@ pub(super) fn transactions(params: &mut Params, random: &mut Random) {
     }
 }
 
+pub(super) fn chains(params: &mut Params, random: &mut Random) {
+    transactions(params, random);
+    params.use_weak_levels(random);
+    params.prefers_chains = true;
+    // A write must be late in one shard, or at one node, while later ones are not.
+    (params.nodes, params.replicas) = *random.pick(&[(3, 3), (4, 3), (5, 3)]);
+    params.shards = 3;
+    params.network.latency_ns = *random.pick(&[1, 3]) * MILLISECOND;
+    params.faults.kinds = vec![Kind::Clog, Kind::HalfDead];
+    params.faults.calm_ns = 150 * MILLISECOND;
+    params.faults.length_ns = 300 * MILLISECOND;
+    params.inject_faults_for(2 * SECOND);
+}
+
 pub(super) fn sequencers(params: &mut Params, random: &mut Random) {
     params.has_transactors = true;
     params.prefers_counters = true;

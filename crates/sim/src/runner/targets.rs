@@ -105,6 +105,8 @@ const TARGETS: &[(Planted, Aim, u64)] = &[
     (Planted::PassesOtherShard, Aim::Transactions, 500),
     (Planted::NewsIgnored, Aim::Transactions, 500),
     (Planted::HeldReadNeverTooOld, Aim::Transactions, 500),
+    (Planted::GainedDotIgnored, Aim::Chains, 200),
+    (Planted::NumberedDotForgotten, Aim::Chains, 500),
     (Planted::DirectReadPassesRead, Aim::Transactions, 500),
     (Planted::BatchedIdUnchecked, Aim::Transactions, 500),
     (Planted::BatchedIdNotStored, Aim::Transactions, 500),

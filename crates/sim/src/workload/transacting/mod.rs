@@ -115,6 +115,7 @@ pub(crate) struct Transacting {
     has_home_request_ids: bool,
     has_cache: bool,
     prefers_counters: bool,
+    prefers_chains: bool,
     random: RefCell<Random>,
     /// How many turns the clients have taken.
     turns: Cell<u64>,
@@ -185,6 +186,9 @@ async fn act(client: &mut Transactor) -> Result<(), Stop> {
     if client.all.has_cache && client.random().chance(1, 2) {
         return cache::act(client).await;
     }
+    if client.all.prefers_chains {
+        return chains::act(client).await;
+    }
     if client.all.prefers_counters && client.random().chance(7, 8) {
         return counters::act(client).await;
     }
@@ -217,6 +221,7 @@ impl World {
             has_home_request_ids: self.params.protocol == Protocol::Newest,
             has_cache: self.params.has_cache && self.params.memory_limit_bytes.is_some(),
             prefers_counters: self.params.prefers_counters,
+            prefers_chains: self.params.prefers_chains,
             random: RefCell::new(self.random.fork("transacting", 0)),
             turns: Cell::new(0),
             scenario: Cell::new(SCENARIOS[0]),
