@@ -24,6 +24,7 @@ fn backup(old: &ManualCluster, values: usize) -> PathBuf {
         assert_eq!(client.reply(), Reply::OK);
     }
     client.ok("ACL SETUSER shop on >secret ~* +@all");
+    client.ok("AUTH shop secret");
     assert_eq!(client.call("WITH a linearizable ID shop:1 DO DEL a key0"), Reply::Int(1));
     made(&old.quartet(1, &["backup", old.dir.path().join("backups").to_str().expect("UTF-8")]))
 }
