@@ -11,7 +11,9 @@ use std::sync::{Arc, OnceLock};
 use storage::disk::{Disk, run};
 use storage::identity::{self, IDENTITY_FILE, Identity};
 use storage::log::{HardState, Log, LogOwner, Record, SegmentSizes};
-use storage::snapshot::{self, Base, Partial, SlotAssembler, SlotPieces, SnapshotWriter};
+use storage::snapshot::{
+    self, Base, Partial, SlotAssembler, SlotChecker, SlotPiece, SlotPieces, SnapshotWriter,
+};
 use storage::state::{Item, SlotState};
 
 const SIZES: SegmentSizes = SegmentSizes { first_bytes: 8192, largest_bytes: 16_384 };
@@ -217,17 +219,21 @@ pub fn snapshot_damage(bytes: &[u8]) {
 /// Pieces of a slot from a peer. Each is preceded by a two-byte length, whose top bit marks the
 /// last piece. The first piece is number 0.
 pub fn snapshot_pieces(bytes: &[u8]) {
-    let mut assembler = SlotAssembler::new(slot_of(b"{tag}"), valid_slot().digest(), 1 << 16);
+    let mut assembler = SlotAssembler::new(slot_of(b"{tag}"), valid_slot().digest());
+    let mut checker = SlotChecker::new(slot_of(b"{tag}"));
     let mut rest = bytes;
     for number in 0.. {
         let Some((head, after)) = rest.split_first_chunk::<2>() else { return };
         let length = (usize::from(head[0] & 0x7f) << 8 | usize::from(head[1])).min(after.len());
         let (piece, after) = after.split_at(length);
         rest = after;
-        match assembler.push(number, head[0] & 0x80 != 0, &Bytes::copy_from_slice(piece)) {
+        let piece = SlotPiece { number, last: head[0] & 0x80 != 0, data: Bytes::copy_from_slice(piece) };
+        let checked = checker.push(&piece, &mut storage::state::LazyFree::default());
+        match assembler.push(&piece) {
             Err(_) => return,
             Ok(Some(state)) => {
                 assert_eq!(state.digest(), valid_slot().digest());
+                assert_eq!(checked, Ok(Some(state.digest())));
                 let pieces: Vec<_> = SlotPieces::new(Arc::new(state)).collect();
                 assert!(!pieces.is_empty());
                 return;

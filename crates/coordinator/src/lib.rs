@@ -139,6 +139,8 @@ pub struct Stats {
     pub ordered_keys: u64,
     /// How often a request has gone ahead of such a write.
     pub passed_weak_writes: u64,
+    /// The requests of one shard that have joined a batch to keep the order of their pipeline.
+    pub batched_for_order: u64,
 }
 
 /// All requests of one worker's clients.

@@ -41,7 +41,7 @@ const LOOKAHEAD: usize = 16;
 /// Which requests may join the sequencer's batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Joining {
-    /// The sequencer is not available.
+    /// The sequencer is not available, or the request must end before the next one begins.
     None,
     /// The cluster's protocol has no request IDs in sub-batches.
     WithoutId,

@@ -52,7 +52,9 @@ impl Coordinator {
             record.attempt.legs.len() == 1 && record.attempt.later.is_empty(),
             "a read of several shards follows a write"
         );
-        record.session.dots.is_empty() && !matches!(record.plan.gather, Gather::Scan { .. })
+        record.session.dots.is_empty()
+            && !record.may_add_dependencies(&record.session)
+            && !matches!(record.plan.gather, Gather::Scan { .. })
     }
 
     fn place(&mut self, id: ConnectionId, group: GroupId, waiter: LegId) {

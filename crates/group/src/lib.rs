@@ -10,7 +10,8 @@
 //! one task:
 //!
 //! * [`snapshots`] decides when to take a snapshot, and `snapshot_transfer` sends one to a
-//!   follower. `archive_buffer` keeps applied entries for an archiver.
+//!   follower. [`reload`] loads a large one in place of the old data. `archive_buffer` keeps
+//!   applied entries for an archiver.
 //! * `membership` changes a group's replicas, and `balancing` transfers its leadership. `rebuild`
 //!   restores a replica from its peers, and `state_digests` finds one that has diverged.
 //! * `read_leases` has the rules under which followers serve linearizable reads.
@@ -38,6 +39,7 @@ pub mod quotas;
 pub mod read_leases;
 pub mod reads;
 pub mod rebuild;
+pub mod reload;
 mod replicas;
 pub mod scripts;
 pub mod snapshot_transfer;

@@ -21,9 +21,9 @@ pub(crate) const MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES: u64 = 64 * 1024;
 /// their coordinator retries there or at another replica.
 pub(crate) const MAX_WAITING_READS: usize = 16_384;
 
-/// Received pieces of snapshots that one worker queues for its disk. Further slots are kept only in
-/// memory until their snapshot is complete, and so are larger slots.
-pub(crate) const MAX_PARTIAL_SNAPSHOT_BACKLOG_BYTES: usize = 8 * 1024 * 1024;
+/// The bytes of a snapshot that may be on their way to a follower, or wait for its disk. The leader
+/// sends no more until the follower has written some.
+pub(crate) const MAX_UNWRITTEN_SNAPSHOT_BYTES: u64 = 32 * 1024 * 1024;
 
 /// The memory for the histories, request IDs and filters of all shards, if no node has a memory
 /// limit. Beyond a shard's quota its oldest records become hashes, and those are shortened.

@@ -28,6 +28,12 @@ pub(super) struct Unpersisted {
     library: Option<Box<LibraryWork>>,
 }
 
+impl Unpersisted {
+    fn restores(&self) -> bool {
+        self.library.as_ref().is_some_and(|library| library.restore.is_some())
+    }
+}
+
 impl Group {
     pub(super) fn execute_work(&mut self, work: &mut Work, ctx: &mut GroupContext<'_>) {
         let needs_log = work.needs_log();
@@ -96,8 +102,10 @@ impl Group {
         }
         let newest =
             self.unpersisted.iter().rev().find_map(|work| work.hard_state).unwrap_or(self.durable_hard_state);
-        let restores = |work: &Unpersisted| work.library.as_ref().is_some_and(|it| it.restore.is_some());
-        if commit > newest.commit && self.restored.is_none() && !self.unpersisted.iter().any(restores) {
+        if commit > newest.commit
+            && self.restored.is_none()
+            && !self.unpersisted.iter().any(Unpersisted::restores)
+        {
             log.push(Record::HardState { group: self.id, state: HardState { commit, ..newest } });
             self.logged_applied = commit;
         }
@@ -232,6 +240,14 @@ impl Group {
         self.received.is_some()
     }
 
+    /// Whether the work up to `number` restores a snapshot that is not loaded yet. The caller must
+    /// then reload the replica before it reports that work as durable.
+    pub fn needs_reload(&self, number: u64) -> bool {
+        let loader = self.received.as_ref().and_then(|received| received.loader.as_ref());
+        loader.is_some_and(|loader| !loader.is_done())
+            && self.unpersisted.iter().any(|work| work.number <= number && work.restores())
+    }
+
     /// Whether it is durable, and the library has restored it.
     pub fn can_install_snapshot(&self) -> bool {
         self.restored.is_some()
@@ -242,7 +258,7 @@ impl Group {
         let point = self.restored.take()?;
         let mut complete = self.received.take().expect("a restoration follows a received snapshot");
         assert_eq!(complete.point.index, point.index, "the Raft library restored a different snapshot");
-        let restored = self.machine.restore_loaded(complete.state.take().map(|it| *it), &complete.tables);
+        let restored = self.machine.restore_loaded(complete.take_state(), &complete.tables);
         assert!(restored, "the tables of an offered snapshot are invalid");
         self.miss_point_in_time();
         Some(complete)

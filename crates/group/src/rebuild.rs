@@ -183,20 +183,21 @@ impl RebuildingReplicas {
 
     /// The file of the snapshot is durable. Restores the state machine and queues the new hard
     /// state for the log.
-    pub fn persist(&mut self, ctx: &mut RebuildContext<'_>, id: GroupId, complete: CompleteSnapshot) {
+    pub fn persist(&mut self, ctx: &mut RebuildContext<'_>, id: GroupId, mut complete: CompleteSnapshot) {
         let Some(rebuilding) = self.replicas.get_mut(&id) else { return };
         let vote = complete.leader();
+        let state = complete.take_state();
         let CompleteSnapshot {
             from,
             transfer,
             term,
             point,
-            state,
             tables,
             fetched: fetched_slots,
             reused: kept_slots,
+            ..
         } = complete;
-        if !rebuilding.machine.restore_loaded(state.map(|state| *state), &tables) {
+        if !rebuilding.machine.restore_loaded(state, &tables) {
             let step = SnapshotStep::Finished { transfer, installed: false };
             return ctx.outbox.send(from, Message::Snapshot { group: id, step });
         }

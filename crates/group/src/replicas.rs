@@ -1,9 +1,10 @@
 //! The replicas of one worker, and which of them have work.
 //!
-//! Invariant: no group is both running and being rebuilt.
+//! Invariant: a replica is in only one of `groups`, `rebuilding` and `reloading`.
 
 use crate::Group;
 use crate::rebuild::RebuildingReplicas;
+use crate::reload::ReloadingReplicas;
 use maps::{GroupMap, GroupSet};
 use proto::ids::GroupId;
 use shard::ShardMachine;
@@ -15,6 +16,8 @@ pub struct Replicas {
     pub groups: GroupMap<Group>,
     /// The replicas that have lost their state.
     pub rebuilding: RebuildingReplicas,
+    /// The replicas that load a snapshot in place of their state.
+    pub reloading: ReloadingReplicas,
     /// The groups that have work, and that this flush will pump.
     pub dirty: GroupSet,
 }
@@ -22,7 +25,18 @@ pub struct Replicas {
 impl Replicas {
     /// The replicas that a start has recovered. The first flush pumps all that run.
     pub fn new(groups: GroupMap<Group>, rebuilding: RebuildingReplicas) -> Replicas {
-        Replicas { dirty: groups.keys().copied().collect(), groups, rebuilding }
+        let dirty = groups.keys().copied().collect();
+        Replicas { groups, rebuilding, reloading: ReloadingReplicas::default(), dirty }
+    }
+
+    /// Whether this worker has a replica of the group that has no state at present.
+    pub fn awaits_state(&self, id: GroupId) -> bool {
+        self.rebuilding.contains(id) || self.reloading.contains(id)
+    }
+
+    /// Whether all replicas of this worker have their state.
+    pub fn all_have_state(&self) -> bool {
+        self.rebuilding.is_empty() && self.reloading.is_empty()
     }
 
     /// The state of this worker's replica of a shard.
@@ -44,7 +58,7 @@ impl Replicas {
     /// The weight of the data of all local replicas, which stands in for the size of their
     /// snapshots.
     pub fn data_bytes(&self) -> u64 {
-        self.groups.values().map(|group| group.machine().bytes()).sum()
+        self.groups.values().map(|group| group.machine().bytes()).sum::<u64>() + self.reloading.data_bytes()
     }
 
     /// The weight of the replicas of all workers.

@@ -219,6 +219,7 @@ marks! {
     OfferOutdated: "a snapshot was offered to a replica that needed none",
     NothingLacking: "a replica already had every slot of an offered snapshot",
     SlotsLeftBehindUsed: "slots that a broken transfer had left behind were used",
+    ReplicaReloaded: "a replica freed its data to load a snapshot in its place",
     TransferAbandoned: "a receiver gave a transfer up",
     TransferSilent: "a sender gave a transfer up after silence",
     ReceivedNotNeeded: "a received snapshot was not needed any more",

@@ -216,6 +216,7 @@ pub(crate) fn recount_memory(
     for group in replicas.groups.values_mut() {
         group.recount(memory);
     }
+    replicas.reloading.recount(memory);
     let is_connected = replicas.groups.values().any(|group| group.view().leader.0 != 0);
     if let Some(reached) = memory.end_count(is_connected)
         && facts.layout.is_first()

@@ -10,9 +10,11 @@ use crate::disk::recovery::empty_machine;
 use crate::limits::DATA_PER_CATCH_UP_BUDGET;
 use crate::members::planner::Planner;
 use crate::outputs::Outputs;
+use bytes::Bytes;
 use group::Replicas;
 use group::snapshot_transfer::{
-    Claims, CompleteSnapshot, Offer, Piece, SnapshotTransfers, Stage, TablesPiece, Turns, WantedSnapshot,
+    Claims, CompleteSnapshot, Offer, Piece, SnapshotTransfers, Stage, Stored, TablesPiece, Turns,
+    WantedSnapshot,
 };
 use group::snapshots::Snapshots;
 use instruments::impossible;
@@ -200,6 +202,7 @@ impl Transfers {
     fn is_installing(&self, replicas: &Replicas, id: GroupId) -> bool {
         self.streams.has_arrived(id)
             || replicas.rebuilding.has_received(id)
+            || replicas.reloading.contains(id)
             || replicas.groups.get(&id).is_some_and(|group| group.has_offered_snapshot())
     }
 
@@ -214,7 +217,8 @@ impl Transfers {
             return self.end_claim(ctx, id);
         };
         let own = machine.as_shard().map(|shard| shard.state().freeze()).unwrap_or_default();
-        self.streams.accept(id, offer, own, now, &mut ctx.outputs.outbox);
+        let spare_bytes = catch_up_budget(ctx.facts, ctx.replicas.node_data_bytes(ctx.memory));
+        self.streams.accept(id, offer, own, spare_bytes, now, &mut ctx.outputs.outbox);
         ctx.replicas.dirty.insert(id);
     }
 
@@ -288,8 +292,7 @@ impl Transfers {
         let local =
             reported.iter().filter(|(id, _)| ctx.facts.routing.replicas(**id).contains(&ctx.facts.me));
         let data_bytes = local.fold(0, |sum: u64, (_, bytes)| sum.saturating_add(*bytes));
-        let budget_bytes =
-            (data_bytes / DATA_PER_CATCH_UP_BUDGET).max(ctx.facts.config.catch_up.snapshot_bytes);
+        let budget_bytes = catch_up_budget(ctx.facts, data_bytes);
         for (group, ticket) in self.turns.grant(budget_bytes, |id| reported.get(&id).copied()) {
             self.send_turn_message(ctx, TurnMessage::Grant { group, ticket });
         }
@@ -302,8 +305,9 @@ impl Transfers {
         for (group, to) in self.streams.expire_outgoing(now, ctx.outputs.outbox.excused()) {
             report_transfer(ctx.replicas, group, to, false);
         }
-        self.streams.expire_incoming(now, ctx.facts.disk_health.is_out(), &mut ctx.outputs.outbox);
-        let ops = self.streams.expire_attempts(now, &self.claims);
+        let mut ops =
+            self.streams.expire_incoming(now, ctx.facts.disk_health.is_out(), &mut ctx.outputs.outbox);
+        ops.extend(self.streams.expire_attempts(now, &self.claims));
         ctx.outputs.housekeeping(ops);
         let decline_after = ctx.facts.config.decline_snapshot_after;
         for id in self.claims.groups() {
@@ -344,33 +348,40 @@ impl Transfers {
     /// Writes the pieces that have arrived. Returns the groups whose snapshot is whole, and may be
     /// written.
     pub(crate) fn begin_writing(&mut self, outputs: &mut Outputs, snapshots: &Snapshots) -> Vec<GroupId> {
-        if let Some(ops) = self.streams.partials().next_job() {
+        if let Some(ops) = self.streams.next_partial_job(&mut outputs.outbox) {
             outputs.job(Lane::Bulk, ops, Purpose::PartialSnapshot);
         }
         self.streams.begin_writing(snapshots.group_being_written())
     }
 
-    /// Writes the next piece of a received snapshot, or returns the snapshot if its file is
-    /// complete.
-    pub(crate) fn write_piece(&mut self, outputs: &mut Outputs, id: GroupId) -> Option<CompleteSnapshot> {
-        if let Some(ops) = self.streams.next_piece(id) {
-            outputs.job(Lane::Bulk, ops, Purpose::ReceivedSnapshot(id));
-            return None;
+    /// Continues with a received snapshot, given what its last job has read. Returns the snapshot
+    /// once the Raft library may have it.
+    pub(crate) fn store(
+        &mut self,
+        outputs: &mut Outputs,
+        snapshots: &Snapshots,
+        id: GroupId,
+        read: &[Bytes],
+    ) -> Option<CompleteSnapshot> {
+        match self.streams.store(id, read)? {
+            Stored::Job(ops) => outputs.job(Lane::Bulk, ops, Purpose::ReceivedSnapshot(id)),
+            Stored::Complete(complete) => return Some(*complete),
+            Stored::Damaged(damaged) => self.discard(outputs, snapshots, id, *damaged, LogIndex(0)),
+            Stored::Abandoned(ops) => outputs.housekeeping(ops),
         }
-        self.streams.complete(id)
+        None
     }
 
-    /// Drops a received snapshot that the Raft library has not taken.
+    /// Drops a received snapshot that will not be installed. The replica has its entries up to
+    /// `committed`.
     pub(crate) fn discard(
         &mut self,
-        remains: &mut LazyFree,
         outputs: &mut Outputs,
         snapshots: &Snapshots,
         id: GroupId,
         unused: CompleteSnapshot,
         committed: LogIndex,
     ) {
-        reached(Mark::ReceivedNotNeeded);
         let transfer = unused.transfer;
         let installed = committed >= unused.point.index;
         send_finished(&mut outputs.outbox, unused.from, id, transfer, installed);
@@ -378,20 +389,17 @@ impl Transfers {
             let ops = storage::snapshot::remove_ops(id, unused.point.index);
             outputs.job(Lane::Bulk, ops, Purpose::Housekeeping);
         }
-        if let Some(state) = unused.state {
-            if !installed {
-                self.streams.keep(id, state.freeze().into_iter().collect());
-            }
-            remains.absorb(&mut state.into_lazy_free());
+        if let Some(loader) = unused.loader {
+            self.streams.lazy_free().absorb(&mut loader.into_lazy_free());
         }
     }
 
     pub(crate) fn partial_written(&mut self) {
-        self.streams.partials().job_done();
+        self.streams.partial_written();
     }
 
     pub(crate) fn abandon_partial(&mut self) -> Vec<DiskOp> {
-        self.streams.partials().job_failed()
+        self.streams.abandon_partial()
     }
 
     /// How many replicas of the node wait for their turn.
@@ -432,6 +440,11 @@ impl Transfers {
     pub(crate) fn received_bytes(&self) -> u64 {
         self.received_bytes
     }
+}
+
+/// How much of this much data a node may hold twice.
+fn catch_up_budget(facts: &Facts, data_bytes: u64) -> u64 {
+    (data_bytes / DATA_PER_CATCH_UP_BUDGET).max(facts.config.catch_up.snapshot_bytes)
 }
 
 /// The state of the local replica, if it needs this snapshot.

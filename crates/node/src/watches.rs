@@ -36,6 +36,11 @@ pub(crate) fn pull_arrived(
     }
 }
 
+/// The setting for the size of a history, or its default.
+pub(crate) fn wanted_history_bytes(facts: &Facts) -> u64 {
+    facts.metadata.watch_history_bytes().unwrap_or(facts.config.watch_history_bytes)
+}
+
 /// The size of each history. The shards that have one share the memory of those that do not.
 fn history_bytes(facts: &Facts, replicas: &Replicas, memory: &Memory) -> u64 {
     let shards = facts.routing.map().shards.len() as u64;
@@ -45,7 +50,7 @@ fn history_bytes(facts: &Facts, replicas: &Replicas, memory: &Memory) -> u64 {
     let local = local + memory.workers().elsewhere(|usage| usage.shards);
     let watched = watched + memory.workers().elsewhere(|usage| usage.histories);
     let share = |limit: u64| limit / MEMORY_DIVISOR / shards * local.max(1) / watched.max(1);
-    let wanted = facts.metadata.watch_history_bytes().unwrap_or(facts.config.watch_history_bytes);
+    let wanted = wanted_history_bytes(facts);
     memory.limit_bytes().map_or(wanted, |limit| share(limit).min(wanted))
 }
 

@@ -18,6 +18,7 @@ pub mod commands;
 pub mod hlc;
 pub mod ids;
 pub mod legacy;
+pub mod limit_scale;
 pub mod limits;
 pub mod log;
 pub mod ops;

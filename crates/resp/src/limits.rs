@@ -42,8 +42,7 @@ pub const MAX_CONNECTION_EXPECTED_BYTES: usize = 1024 * 1024;
 /// Reply bytes of one connection that are held back for the rest of their pipeline. At this size
 /// they are sent immediately.
 pub const MAX_CORKED_BYTES: usize = 16 * 1024;
-/// The weight of one reply. A read gets an error instead of a larger one.
-pub const MAX_REPLY_BYTES: usize = 256 * 1024 * 1024;
+pub use worker::limits::MAX_REPLY_BYTES;
 /// The replies to one HTTP request after which its further commands do not run. While the budget
 /// for replies has less room, that is the limit, down to `MIN_EXCHANGE_REPLY_BYTES`.
 pub const MAX_EXCHANGE_REPLY_BYTES: usize = 64 * 1024 * 1024;

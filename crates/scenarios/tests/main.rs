@@ -45,6 +45,7 @@ mod pipelines;
 mod point_in_time;
 mod quarantine;
 mod reclaiming;
+mod reloads;
 mod remote_values;
 mod replay_work;
 mod request_ids;

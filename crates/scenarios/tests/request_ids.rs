@@ -38,6 +38,20 @@ fn a_full_table_drops_its_oldest_reply_and_that_id_stays_applied() {
 }
 
 #[test]
+fn fewer_shards_keep_more_replies_of_a_client_from_protocol_17_on() {
+    for (shards, protocol, window) in [(32, 17, 64), (8, 17, 256), (1, 17, 2_048), (1, 16, 64)] {
+        let mut cluster = Cluster::stopped(1, shards).speaking(protocol).upgraded();
+        let attempt = |number| format!("WITH n linearizable ID client:{number} DO INCR n");
+        let sent: Vec<u64> = (1..=window + 1).map(|number| cluster.send(0, &attempt(number))).collect();
+        assert_eq!(cluster.reply_to(0, sent[window as usize]), Reply::Int(window + 1));
+        cluster.kill(0);
+        cluster.start(0);
+        assert_eq!(cluster.call(0, &attempt(2)), Reply::Int(2), "{shards} shards");
+        assert_eq!(cluster.fails(0, &attempt(1)), ErrorKind::Expired, "{shards} shards");
+    }
+}
+
+#[test]
 fn a_late_weak_attempt_is_not_applied_after_its_reply_was_dropped() {
     let mut cluster = Cluster::new(3, 1).upgraded();
     let attempt = "WITH n eventual ID late:1 DO INCR n";

@@ -20,7 +20,6 @@ use shard::limits::WATCH_BACKLOG_MS;
 use std::cell::Cell;
 use std::rc::Rc;
 use worker::io::{Busy, Input};
-use worker::limits::DEFAULT_WATCH_HISTORY_BYTES;
 
 fn cluster() -> Cluster {
     Cluster::new(3, 4).upgraded()
@@ -173,7 +172,12 @@ fn a_superseded_write_never_appears() {
 
 /// Writes more than a shard's history has room for.
 fn overflow(cluster: &mut Cluster, key: &str) {
-    for _ in 0..=DEFAULT_WATCH_HISTORY_BYTES as usize / MAX_WATCH_VALUE_BYTES {
+    let history_bytes = cluster.workers().next().expect("a node runs").watch_history_bytes();
+    write_changes(cluster, key, history_bytes as usize / MAX_WATCH_VALUE_BYTES + 1);
+}
+
+fn write_changes(cluster: &mut Cluster, key: &str, count: usize) {
+    for _ in 0..count {
         cluster.call(0, &format!("SET {key} {}", "x".repeat(MAX_WATCH_VALUE_BYTES)));
     }
 }
@@ -213,7 +217,7 @@ fn the_setting_enlarges_the_history() {
     let mut cluster = cluster();
     let start = present(&mut cluster, "{t}");
     set(&mut cluster, &[(WATCH_HISTORY, "8mb")]);
-    overflow(&mut cluster, "{t}busy");
+    write_changes(&mut cluster, "{t}busy", 65);
     cluster.pass(3 * WATCH_BACKLOG_MS);
     assert_eq!(entries(call(&mut cluster, 1, &format!("XRANGE __changes__:{{t}} ({start} +"))).0.len(), 65);
 }

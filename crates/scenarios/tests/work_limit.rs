@@ -89,13 +89,16 @@ fn a_transaction_counts_all_its_commands_and_is_rejected_whole() {
 }
 
 #[test]
-fn a_reply_that_fits_no_frame_becomes_an_error() {
-    let mut cluster = with_large_value(1);
-    let line = format!("MGET{}", " {a}large".repeat(20));
-    let replies = [0, 1, 2].map(|at| cluster.call(at, &line));
-    let is_rejected =
-        |reply: &&Reply| matches!(reply, Reply::Error(text) if text.contains("reply is larger"));
-    assert_eq!(replies.iter().filter(is_rejected).count(), 2, "only the leader's own client gets it");
+fn a_read_from_another_node_may_exceed_a_frame_up_to_the_limit_of_any_reply() {
+    let count_rejections = |copies| {
+        let mut cluster = with_large_value(1);
+        let line = format!("MGET{}", " {a}large".repeat(copies));
+        let is_rejected =
+            |reply: &Reply| matches!(reply, Reply::Error(text) if text.contains("reply is larger"));
+        (0..3).map(|at| cluster.call(at, &line)).filter(is_rejected).count()
+    };
+    assert_eq!(count_rejections(20), 0);
+    assert_eq!(count_rejections(45), 2, "the frontend rejects it for the leader's own client");
 }
 
 /// An interpreter with a bug: it panics after a write.

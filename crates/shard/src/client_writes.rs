@@ -97,7 +97,7 @@ impl ShardMachine {
             (None, EntryAction::RejectOutOfMemory) => Outcome::Failed(Failure::out_of_memory()),
             (None, EntryAction::RejectDiskFull) => Outcome::Failed(Failure::disk_full()),
             (None, EntryAction::Upload(step)) if !self.state.rules().has_legacy_value_limit() => {
-                let result = self.uploads.step(at, &position, step);
+                let result = self.uploads.step(at, &position, step, self.limit_scale());
                 result.map_or_else(Outcome::Failed, |()| done(Reply::OK, Timestamp::ZERO, at))
             }
             (None, EntryAction::Upload(_)) => Outcome::Failed(uploads::lost()),

@@ -182,7 +182,8 @@ impl StateMachine {
             shard.state.replace_slot(slot, content);
         }
         shard.state.advance(last);
-        shard.arbitration.take_over(&other.arbitration, &own);
+        let scale = shard.limit_scale();
+        shard.arbitration.take_over(&other.arbitration, &own, scale);
         if let (None, Some(AppliedQuota { quota, .. })) = (shard.quota, other.quota) {
             shard.set_quota(quota, other.dedup.ids.seed(), last);
         }
@@ -254,9 +255,9 @@ fn encode<T: Serialize>(value: &T) -> Bytes {
 
 /// Encodes and decodes a slot, and checks its digest.
 fn recoded(slot: Slot, content: Arc<SlotState>) -> Result<Arc<SlotState>, String> {
-    let mut assembler = SlotAssembler::new(slot, content.digest(), u64::MAX);
+    let mut assembler = SlotAssembler::new(slot, content.digest());
     let decoded = SlotPieces::new(content)
-        .try_fold(None, |_, piece| assembler.push(piece.number, piece.last, &piece.data))
+        .try_fold(None, |_, piece| assembler.push(&piece))
         .map_err(|error| format!("slot {slot} changes when it is decoded ({error:?})"))?;
     Ok(Arc::new(decoded.expect("the last piece completes a slot")))
 }

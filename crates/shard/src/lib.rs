@@ -81,6 +81,7 @@ use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::{NodeId, Slot};
 use proto::legacy::two_phase::TransactionId;
+use proto::limit_scale::LimitScale;
 use proto::log::entry::ChannelPosition;
 use proto::log::migration::Stage;
 use proto::log::tentative::{Dot, Dots, Origin};
@@ -496,6 +497,20 @@ impl ShardMachine {
     /// Gives up all keys, to be freed incrementally.
     pub fn into_lazy_free(self) -> LazyFree {
         self.state.into_lazy_free()
+    }
+
+    /// The factor for this shard's limits. It is part of the log's semantics.
+    pub fn limit_scale(&self) -> LimitScale {
+        if self.state.rules() < Rules::ExactReplies {
+            return LimitScale::default();
+        }
+        LimitScale::of_slots(self.state.slot_count())
+    }
+
+    /// Empties all slots, for a replica that is about to restore a snapshot. Returns their memory.
+    pub fn release_data(&mut self) -> LazyFree {
+        let empty = ShardState::new(self.state.first_slot(), self.state.slot_count());
+        std::mem::replace(&mut self.state, empty).into_lazy_free()
     }
 
     /// Moves about `bytes` of data to new allocations. Returns where the pass continues.

@@ -159,6 +159,7 @@ impl StateMachine {
         let old = std::mem::replace(&mut shard.state, state);
         shard.state.lazy_free().absorb(&mut old.into_lazy_free());
         shard.dedup = head.dedup;
+        shard.dedup.set_scale(shard.limit_scale());
         shard.rebuilds = head.rebuilds;
         shard.origins = origins;
         shard.migration = migration;

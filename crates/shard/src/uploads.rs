@@ -11,6 +11,7 @@ use crate::limits::{MAX_UPLOADS, UPLOAD_RETENTION_MS};
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
+use proto::limit_scale::LimitScale;
 use proto::limits::MAX_LARGE_VALUE_BYTES;
 use proto::log::entry::{ChannelPosition, EntryAction, LogEntry};
 use proto::log::upload::{UploadId, UploadStep};
@@ -105,6 +106,7 @@ impl Uploads {
         at: Timestamp,
         from: &ChannelPosition,
         step: &UploadStep,
+        scale: LimitScale,
     ) -> Result<(), Failure> {
         let id = |number| UploadId { coordinator: from.coordinator, incarnation: from.incarnation, number };
         match *step {
@@ -112,7 +114,7 @@ impl Uploads {
                 let expires_at_ms = at.wall_ms() + UPLOAD_RETENTION_MS;
                 let content = match self.0.remove(&id(number)) {
                     Some(known) if known.total_bytes == total_bytes => known.content,
-                    _ if self.0.len() >= MAX_UPLOADS => {
+                    _ if self.0.len() >= scale.times(MAX_UPLOADS) => {
                         return Err(Failure::new(ErrorKind::Retry, TOO_MANY_UPLOADS));
                     }
                     _ => Content::Partial(ChunkBuffer::default()),
@@ -180,7 +182,7 @@ impl Uploads {
 
     /// Whether entries can have built them. A snapshot is checked for this.
     pub(crate) fn are_valid(&self) -> bool {
-        self.0.len() <= MAX_UPLOADS && self.0.values().all(Upload::is_valid)
+        self.0.len() <= LimitScale::MAX.times(MAX_UPLOADS) && self.0.values().all(Upload::is_valid)
     }
 }
 
@@ -202,6 +204,7 @@ mod tests {
             Timestamp::ZERO,
             &FROM,
             &UploadStep::Chunk { number, total_bytes: 4, offset, bytes: text.into() },
+            LimitScale::default(),
         )
     }
 

@@ -268,10 +268,10 @@ fn content(state: &ShardState) -> Model {
 fn sent(state: &ShardState) -> ShardState {
     let mut arrived = ShardState::new(Slot(0), SLOT_COUNT);
     for (slot, content) in state.freeze().into_iter().filter(|(_, content)| content.digest() != 0) {
-        let mut assembler = SlotAssembler::new(slot, content.digest(), u64::MAX);
+        let mut assembler = SlotAssembler::new(slot, content.digest());
         let mut whole = None;
         for piece in SlotPieces::new(content) {
-            whole = assembler.push(piece.number, piece.last, &piece.data).expect("taken");
+            whole = assembler.push(&piece).expect("taken");
         }
         arrived.replace_slot(slot, Arc::new(whole.expect("whole")));
     }

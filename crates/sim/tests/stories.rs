@@ -164,6 +164,7 @@ stories! {
         a_holder_forwards_a_key_that_an_unapplied_entry_will_expire
         a_holder_forwards_a_key_that_has_expired_by_the_clock_of_its_leader
         a_holder_on_another_worker_serves_reads_and_parts
+        a_holder_serves_a_read_of_several_slots_in_one_shard
         a_holder_that_gets_no_entries_loses_its_lease
         a_holder_that_was_paused_does_not_use_its_old_lease
         a_holder_with_a_slow_clock_ends_its_lease_in_time

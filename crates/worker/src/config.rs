@@ -8,6 +8,7 @@ use instruments::fast_paths::FastPaths;
 use metadata::bootstrap::BootstrapSet;
 use metadata::state::Member;
 use proto::ids::NodeId;
+use proto::limit_scale::LimitScale;
 use proto::limits::VALUE_CHUNK_BYTES;
 use proto::log::upload::Chunking;
 use proto::peer::versions::Versions;
@@ -156,6 +157,7 @@ impl CatchUpBudgets {
 impl Config {
     /// The default settings.
     pub fn new(identity: Identity, bootstrap_set: BootstrapSet, member: Member, seed: u64) -> Config {
+        let scale = LimitScale::of_shards(bootstrap_set.shards as usize);
         Config {
             identity,
             bootstrap_set,
@@ -193,7 +195,7 @@ impl Config {
             value_chunk_bytes: VALUE_CHUNK_BYTES,
             chunking: Chunking::default(),
             small_value_bytes: crate::limits::MAX_SMALL_VALUE_BYTES,
-            watch_history_bytes: crate::limits::DEFAULT_WATCH_HISTORY_BYTES,
+            watch_history_bytes: scale.times(crate::limits::DEFAULT_WATCH_HISTORY_BYTES) as u64,
             watch_backlog_bytes: proto::limits::MAX_WATCH_BACKLOG_BYTES,
             watch_page_bytes: crate::limits::MAX_WATCH_PAGE_BYTES,
             record_applied: false,

@@ -8,7 +8,10 @@ pub const MAX_SMALL_VALUE_BYTES: usize = 16 * 1024;
 /// Cross-shard requests in one batch of the sequencer.
 pub const MAX_BATCH_REQUESTS: usize = 1_024;
 
-/// A reply that one node sends to another. A larger one is replaced by an error.
+/// The weight of one reply. A read gets an error instead of a larger one.
+pub const MAX_REPLY_BYTES: usize = 256 * 1024 * 1024;
+/// The reply to a write that one node sends to another. A larger one is replaced by an error. Up to
+/// protocol 16, this applies to reads too.
 pub const MAX_FORWARDED_REPLY_BYTES: usize = MAX_FRAME_BYTES - 8 * 1024 * 1024;
 /// The keys of a bundled read, and the values in the reply to one bundle. Beyond this, each part
 /// has its own message.
@@ -56,7 +59,7 @@ pub const MAX_BACKUPS: usize = 8;
 pub const BACKUP_LEASE_MS: u64 = 60_000;
 
 /// The history of changes in one shard, unless the setting `watch-history` changes it.
-pub const DEFAULT_WATCH_HISTORY_BYTES: u64 = 4 * 1024 * 1024;
+pub const DEFAULT_WATCH_HISTORY_BYTES: usize = 4 * 1024 * 1024;
 /// The changes after which a leader ends its reply to a worker, even within a commit.
 pub(crate) const MAX_WATCH_PAGE_BYTES: usize = 1024 * 1024;
 

@@ -310,6 +310,7 @@ impl Coordinator {
             let logged = legs.iter().filter(|leg| matches!(leg.what, LegOperation::Write(_)));
             observed.commits.extend(logged.filter_map(|leg| Some((leg.group, leg.as_of()?))));
         }
+        let oldest_state = legs.iter().filter_map(Leg::as_of).min().unwrap_or_default();
         let outcomes = legs.into_iter().map(|leg| leg.outcome.expect("all legs are done")).collect();
         let mut outcome = plan::gather(std::mem::take(&mut record.plan.gather), writes, outcomes);
         let script_reads = lists_reads.then(|| Box::new(read_lists::take(&record.body, &mut outcome)));
@@ -348,7 +349,7 @@ impl Coordinator {
                 }
             }
         }
-        let validity = self.validity_in_line(id, &record, &observed.session, safe);
+        let validity = self.validity_in_line(id, &record, &observed.session, safe, oldest_state);
         let lookups = observed.lookups;
         self.watermarks.fold_session(&mut observed.session);
         let Observed { session: Session { mut dots, .. }, state, dot, age_ms, commits, .. } = observed;
@@ -394,13 +395,14 @@ impl Coordinator {
     }
 
     /// The validity of a read's result, if its connection has a line. `safe` is the time up to
-    /// which a sequential one is valid.
+    /// which a sequential one is valid, and `oldest_state` the earliest time of its replicas.
     fn validity_in_line(
         &mut self,
         id: RecordId,
         record: &Record,
         observed: &Session,
         safe: Timestamp,
+        oldest_state: Timestamp,
     ) -> Option<Validity> {
         let line = &mut self.connections.get_mut(&record.connection).filter(|it| !it.line.is_empty())?.line;
         let level = record.schedule.level();
@@ -415,8 +417,10 @@ impl Coordinator {
             line.note_news(id);
         }
         Some(match level {
-            // The reply to a causal read does not tell how long a lock may have held its key back.
-            Level::Sequential | Level::Causal => Validity { from: time, until: safe.max(time) },
+            Level::Sequential => Validity { from: time, until: safe.max(time) },
+            // The reply does not tell how long a lock may have held its key back. And a replica
+            // replaces dots by the time of their watermark, which it need not have reached.
+            Level::Causal => Validity { from: time, until: record.session.hlc.max(time.min(oldest_state)) },
             Level::Linearizable | Level::Eventual => Validity::ALWAYS,
         })
     }

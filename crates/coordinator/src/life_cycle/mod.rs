@@ -204,6 +204,12 @@ impl Record {
     pub(crate) fn shares_session(&self) -> bool {
         self.body.session == InSession::Connection
     }
+
+    /// Whether it is a read whose result can add weak writes to a causal session. The connection's
+    /// later requests must wait for those, so they cannot share a batch or the log with it.
+    pub(crate) fn may_add_dependencies(&self, session: &Session) -> bool {
+        self.plan.is_read && session.is_causal && self.shares_session()
+    }
 }
 
 /// Work that an event has made possible. It waits until the event's handler has returned.

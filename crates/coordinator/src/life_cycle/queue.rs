@@ -224,7 +224,7 @@ impl Coordinator {
         let record = self.requests.get_mut(id).or_else(impossible)?;
         let may_join = self.conditions.is_sequencer_available();
         self.script_paths.route(record, may_join, self.clock.now);
-        let joining = if !may_join {
+        let joining = if !may_join || record.may_add_dependencies(&connection.session) {
             Joining::None
         } else if routing.protocol() < Versions::BATCHED_REQUEST_IDS {
             Joining::WithoutId
@@ -232,7 +232,9 @@ impl Coordinator {
             Joining::All(self.me, self.incarnation, id)
         };
         record.plan.is_exempt |= self.planted.is(Planted::PassesOtherShard) && !record.plan.is_read;
+        let had_joined = record.plan.is_optionally_sequenced;
         let is_in_order = pipelining::may_start(connection, record, joining, keeps_waiting, self.planted);
+        self.stats.batched_for_order += u64::from(record.plan.is_optionally_sequenced && !had_joined);
         let may_begin = match record.body.command {
             _ if !is_in_order => false,
             // The token must contain everything before it.

@@ -3,11 +3,13 @@
 //! The leader offers a manifest: each slot with its digest. The follower's node decides when to
 //! fetch it (`claims`, `turns`), and then replies with the slots that it lacks. It skips those that
 //! it already has, including those left by an interrupted transfer. The leader sends the tables and
-//! slots in pieces, as fast as the link's send window allows (`worker::network::send_window`).
+//! slots in pieces, as fast as the link's send window and the follower's disk allow.
 //!
-//! The follower saves the slots as they arrive (`partial_files`). When it has all of them, it
-//! writes an ordinary snapshot file. It passes the snapshot to the Raft library only when that file
-//! is durable (`docs/internals/consensus.md`, rule 1).
+//! The follower checks the slots as they arrive (`receiving`), and keeps them only in a file
+//! (`partial_files`). When it has all of them, it completes that to an ordinary snapshot file
+//! (`storing`). It passes the snapshot to the Raft library only when the file is durable
+//! (`docs/internals/consensus.md`, rule 1). A small snapshot is loaded before that, beside the old
+//! state. A large one is loaded afterwards, in its place (`crate::reload`).
 //!
 //! Invariant: every offer ends in a report to the leader's library (`docs/internals/consensus.md`,
 //! rule 11), after a reply, a broken link or a timeout.
@@ -16,11 +18,14 @@ mod claims;
 mod fragments;
 mod partial_files;
 mod receiving;
+mod storing;
 mod turns;
 
 pub use claims::{Claims, Stage};
+pub use storing::Stored;
 pub use turns::Turns;
 
+use crate::limits::MAX_UNWRITTEN_SNAPSHOT_BYTES;
 use bytes::{Bytes, BytesMut};
 use consensus::Follower;
 use fragments::{Fragments, Joined};
@@ -36,8 +41,9 @@ use shard::Frozen;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
-use storage::snapshot::{Partial, SlotAssembler, SlotPieces, SnapshotWriter};
-use storage::state::{LazyFree, ShardLoader, ShardState, SlotState};
+use storage::snapshot::{Partial, SlotChecker, SlotPieces, SnapshotLoader};
+use storage::state::{LazyFree, ShardState, SlotState};
+use storing::Storing;
 use worker::network::Outbox;
 use worker::time::{Deadline, Excused};
 
@@ -123,6 +129,8 @@ struct Outgoing {
     current: Option<(Slot, SlotPieces)>,
     large_piece: Option<Fragments>,
     sent_bytes: u64,
+    /// How many of them no longer wait for the follower's disk.
+    acknowledged_bytes: u64,
     /// About how many bytes there are to send.
     wanted_bytes: u64,
     begun: Mono,
@@ -159,27 +167,26 @@ struct Incoming {
     tables: Option<Bytes>,
     tables_bytes: u64,
     arriving: BytesMut,
-    have: BTreeMap<Slot, Arc<SlotState>>,
+    /// The slots that the replica already has.
+    own: BTreeMap<Slot, Arc<SlotState>>,
     lacking: BTreeSet<Slot>,
     fetched: usize,
-    assembler: Option<(Slot, SlotAssembler)>,
+    checker: Option<SlotChecker>,
     large_piece: Joined,
     received_bytes: u64,
     acknowledged_bytes: u64,
     begun: Mono,
     /// When it fails without further progress.
     expires: Deadline,
-    writer: Option<SnapshotWriter>,
-    /// Takes the slots once the file is durable.
-    loader: Option<ShardLoader>,
+    /// Whether it may be loaded while the old state is still in memory.
+    fits_beside: bool,
+    storing: Option<Storing>,
 }
 
 /// The recent incoming transfers of one group.
 #[derive(Default)]
 struct Attempts {
     count: u32,
-    /// The slots that interrupted ones have left behind.
-    kept: BTreeMap<Slot, Arc<SlotState>>,
     /// Whether the last one ended before it had fetched a slot.
     has_stalled: bool,
     /// Since when the group has needed no snapshot.
@@ -198,7 +205,7 @@ pub struct CompleteSnapshot {
     /// Its position in the log.
     pub point: SnapshotPoint,
     /// The data, unless it is a snapshot of the metadata group.
-    pub state: Option<Box<ShardState>>,
+    pub loader: Option<Box<SnapshotLoader>>,
     /// The encoded tables.
     pub tables: Bytes,
     /// The number of slots that had to be fetched.
@@ -208,6 +215,11 @@ pub struct CompleteSnapshot {
 }
 
 impl CompleteSnapshot {
+    /// Takes the data, which must be loaded.
+    pub(crate) fn take_state(&mut self) -> Option<ShardState> {
+        self.loader.take().map(|loader| loader.finish())
+    }
+
     /// The replica ID of the leader that offered it. If the leader's own configuration omits it,
     /// the leader is being removed and its replica number is irrelevant.
     pub(crate) fn leader(&self) -> ReplicaId {
@@ -238,13 +250,10 @@ fn expiry(has_begun: bool, now: Mono, excused: Excused) -> Deadline {
 impl SnapshotTransfers {
     /// Starts with the slots recovered from partial files. `start` keeps transfer numbers distinct
     /// between incarnations.
-    pub fn new(
-        start: u64,
-        recovered: SmallMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
-    ) -> SnapshotTransfers {
+    pub fn new(start: u64, recovered: SmallMap<GroupId, Partial>) -> SnapshotTransfers {
         let mut transfers = SnapshotTransfers { next_transfer: start << 32, ..SnapshotTransfers::default() };
-        for (group, (partial, slots)) in recovered {
-            transfers.keep(group, slots);
+        for (group, partial) in recovered {
+            transfers.attempts.insert(group, Attempts::default());
             transfers.partials.resume(group, partial);
         }
         transfers
@@ -338,6 +347,7 @@ impl SnapshotTransfers {
             wanted: VecDeque::new(),
             current: None,
             sent_bytes: 0,
+            acknowledged_bytes: 0,
             wanted_bytes: 0,
             begun: now,
             expires: expiry(false, now, outbox.excused()),
@@ -368,6 +378,9 @@ impl SnapshotTransfers {
         match step {
             // A keepalive must not hide that the answer was lost.
             SnapshotStep::Received { .. } if outgoing.answer != Answer::Accepted => return,
+            SnapshotStep::Received { bytes, .. } => {
+                outgoing.acknowledged_bytes = outgoing.acknowledged_bytes.max(*bytes);
+            }
             SnapshotStep::Want { slots, .. } if outgoing.answer == Answer::Pending => {
                 outgoing.wanted =
                     slots.iter().copied().filter(|slot| outgoing.content.contains_key(slot)).collect();
@@ -459,6 +472,8 @@ impl SnapshotTransfers {
         for ((group, to), outgoing) in transfers {
             while outgoing.answer == Answer::Accepted
                 && outgoing.has_unsent()
+                && outgoing.sent_bytes.saturating_sub(outgoing.acknowledged_bytes)
+                    < MAX_UNWRITTEN_SNAPSHOT_BYTES
                 && outbox.bulk_room(to.node()) > 0
             {
                 outgoing.last_turn = outbox.bulk_bytes();

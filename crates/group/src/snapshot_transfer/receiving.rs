@@ -1,25 +1,20 @@
-//! The follower's side of a transfer: collects the tables and slots, and writes the snapshot file.
+//! The follower's side of a transfer: accepts an offer, and checks what arrives.
 
-use super::{
-    Claims, CompleteSnapshot, Incoming, Offer, PartialFiles, Piece, SnapshotTransfers, TablesPiece, expiry,
-};
+use super::{Claims, Incoming, Offer, Piece, SnapshotTransfers, TablesPiece, expiry};
 use bytes::{Bytes, BytesMut};
 use instruments::marks::{Mark, reached};
 use proto::ids::{GroupId, Slot};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::{Message, SnapshotStep};
 use proto::time::Mono;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::disk::DiskOp;
-use storage::snapshot::{AssembleError, SlotAssembler, SlotPiece, SnapshotWriter};
-use storage::state::{ShardLoader, SlotState};
+use storage::snapshot::{AssembleError, SlotChecker, SlotPiece};
+use storage::state::SlotState;
 use worker::network::Outbox;
 
-/// The largest slot that a peer may send. There is no bound here: the memory limit bounds what a
-/// node can hold.
-const MAX_SLOT_BYTES: u64 = u64::MAX;
 /// Once a group has needed no snapshot for this long, its earlier transfers are forgotten.
 const ATTEMPTS_LIFETIME: Duration = Duration::from_secs(60);
 
@@ -29,26 +24,33 @@ impl Incoming {
         self.tables.is_some() && self.lacking.is_empty()
     }
 
-    /// Counts received bytes, and tells the leader after each chunk that the transfer is alive.
-    fn acknowledge(&mut self, group: GroupId, bytes: usize, now: Mono, outbox: &mut Outbox) {
+    /// Counts received bytes, which show that the transfer is alive.
+    fn count(&mut self, bytes: usize, now: Mono, outbox: &Outbox) {
         self.expires = expiry(true, now, outbox.excused());
         self.received_bytes += bytes as u64 + 1;
-        if self.received_bytes - self.acknowledged_bytes >= SNAPSHOT_CHUNK_BYTES as u64 {
-            self.acknowledged_bytes = self.received_bytes;
-            let step = SnapshotStep::Received { transfer: self.transfer, bytes: self.received_bytes };
+    }
+
+    /// Tells the leader after each chunk how much has arrived and no longer waits for the disk.
+    pub(super) fn acknowledge(&mut self, group: GroupId, unwritten_bytes: u64, outbox: &mut Outbox) {
+        let bytes = self.received_bytes.saturating_sub(unwritten_bytes);
+        if bytes >= self.acknowledged_bytes + SNAPSHOT_CHUNK_BYTES as u64 {
+            self.acknowledged_bytes = bytes;
+            let step = SnapshotStep::Received { transfer: self.transfer, bytes };
             outbox.send(self.from, Message::Snapshot { group, step });
         }
     }
 }
 
 impl SnapshotTransfers {
-    /// Accepts a snapshot offer. `own` is this replica's current content: matching slots are not
-    /// transferred.
+    /// Accepts a snapshot offer. `current` is this replica's content: matching slots are not
+    /// transferred. If the others weigh more than `spare_bytes`, they are freed before the snapshot
+    /// is loaded.
     pub fn accept(
         &mut self,
         group: GroupId,
         offer: Offer,
-        own: Vec<(Slot, Arc<SlotState>)>,
+        current: Vec<(Slot, Arc<SlotState>)>,
+        spare_bytes: u64,
         now: Mono,
         outbox: &mut Outbox,
     ) {
@@ -57,23 +59,21 @@ impl SnapshotTransfers {
         let attempts = self.attempts.entry(group).or_default();
         attempts.count = attempts.count.saturating_add(1);
         attempts.idle_since = None;
-        let kept = std::mem::take(&mut attempts.kept);
-        if !kept.is_empty() {
-            reached(Mark::SlotsLeftBehindUsed);
-        }
-        let mut have: BTreeMap<Slot, Arc<SlotState>> = BTreeMap::new();
-        for (slot, state) in own.into_iter().chain(kept) {
-            let other = if digests.get(&slot) == Some(&state.digest()) {
-                have.insert(slot, state)
+        let mut needed = digests.clone();
+        let mut own = BTreeMap::new();
+        let mut replaced_bytes = 0;
+        for (slot, state) in current {
+            if digests.get(&slot) == Some(&state.digest()) {
+                needed.remove(&slot);
+                own.insert(slot, state);
             } else {
-                Some(state)
-            };
-            if let Some(slot) = other {
-                self.remains.take_slot(slot);
+                replaced_bytes += state.bytes();
             }
         }
-        let lacking: BTreeSet<Slot> =
-            digests.keys().filter(|slot| !have.contains_key(slot)).copied().collect();
+        let lacking = self.partials.begin(group, point.index, &needed);
+        if lacking.len() < needed.len() {
+            reached(Mark::SlotsLeftBehindUsed);
+        }
         if lacking.is_empty() {
             reached(Mark::NothingLacking);
         }
@@ -88,17 +88,17 @@ impl SnapshotTransfers {
             tables: None,
             tables_bytes,
             arriving: BytesMut::new(),
-            have,
+            own,
             lacking,
             fetched: 0,
-            assembler: None,
+            checker: None,
             large_piece: Default::default(),
             received_bytes: 0,
             acknowledged_bytes: 0,
             begun: now,
             expires: expiry(false, now, outbox.excused()),
-            writer: None,
-            loader: None,
+            fits_beside: replaced_bytes <= spare_bytes,
+            storing: None,
         };
         self.incoming.insert(group, incoming);
     }
@@ -126,7 +126,8 @@ impl SnapshotTransfers {
         if is_last {
             incoming.tables = Some(std::mem::take(&mut incoming.arriving).freeze());
         }
-        incoming.acknowledge(group, data.len(), now, outbox);
+        incoming.count(data.len(), now, outbox);
+        incoming.acknowledge(group, self.partials.unwritten_bytes(group), outbox);
         incoming.tables.clone()
     }
 
@@ -148,44 +149,42 @@ impl SnapshotTransfers {
         if incoming.transfer != transfer || incoming.from != from || !incoming.lacking.contains(&slot) {
             return Ok(());
         }
-        incoming.acknowledge(group, data.len(), now, outbox);
+        incoming.count(data.len(), now, outbox);
         let joined = fragment
             .map(|(offset, rest_bytes)| incoming.large_piece.add((slot, number), offset, rest_bytes, &data));
         let data = match joined {
             None => data,
             Some(Ok(Some(whole))) => whole,
-            Some(Ok(None)) => return Ok(()),
+            Some(Ok(None)) => {
+                incoming.acknowledge(group, self.partials.unwritten_bytes(group), outbox);
+                return Ok(());
+            }
             Some(Err(error)) => {
                 self.abandon_incoming(group);
                 return Err(error);
             }
         };
-        if incoming.assembler.as_ref().is_none_or(|(of, _)| *of != slot) {
-            let digest = incoming.digests[&slot];
-            incoming.assembler = Some((slot, SlotAssembler::new(slot, digest, MAX_SLOT_BYTES)));
+        if let Some(other) = incoming.checker.take_if(|checker| checker.slot() != slot) {
+            self.remains.take_slot(other.into_slot());
         }
-        let (_, assembler) = incoming.assembler.as_mut().expect("made above");
-        let assembled = match assembler.push(number, last, &data) {
-            Ok(assembled) => assembled,
-            Err(error) => {
-                self.abandon_incoming(group);
-                return Err(error);
-            }
+        let checker = incoming.checker.get_or_insert_with(|| SlotChecker::new(slot));
+        let digest = incoming.digests[&slot];
+        let piece = SlotPiece { number, last, data };
+        let checked = match checker.push(&piece, &mut self.remains) {
+            Ok(Some(found)) if found != digest => Err(AssembleError::OtherDigest),
+            checked => checked,
         };
-        if let Some(state) = assembled {
-            incoming.assembler = None;
+        if let Err(error) = checked {
+            self.abandon_incoming(group);
+            return Err(error);
+        }
+        if last {
+            incoming.checker = None;
             incoming.lacking.remove(&slot);
             incoming.fetched += 1;
-            incoming.have.insert(slot, Arc::new(state));
         }
-        // Append the bytes as received. Encoding the slot here would produce the same bytes.
-        self.partials.append(group, slot, SlotPiece { number, last, data });
+        self.partials.append(group, slot, digest, piece);
         Ok(())
-    }
-
-    /// The files with the slots that have arrived.
-    pub fn partials(&mut self) -> &mut PartialFiles {
-        &mut self.partials
     }
 
     /// Whether any snapshot is arriving, or was recently.
@@ -198,107 +197,52 @@ impl SnapshotTransfers {
         self.incoming.get(&group).is_some_and(Incoming::has_arrived)
     }
 
-    /// Whether a received snapshot of this group is being written.
-    pub fn writes(&self, group: GroupId) -> bool {
-        self.incoming.get(&group).is_some_and(|incoming| incoming.writer.is_some())
-    }
-
-    /// Begins to write each received snapshot that is complete, and returns their groups. A group
-    /// whose own snapshot is being written (`occupied`) waits, because both would write one file.
-    pub fn begin_writing(&mut self, occupied: Option<GroupId>) -> Vec<GroupId> {
-        let mut begun = Vec::new();
-        for (group, incoming) in &mut self.incoming {
-            if !incoming.lacking.is_empty() {
-                continue;
-            }
-            let Some(tables) = incoming.tables.clone() else { continue };
-            if occupied != Some(*group) && incoming.writer.is_none() {
-                let slots = incoming.have.iter().map(|(slot, state)| (*slot, state.clone())).collect();
-                incoming.writer = Some(SnapshotWriter::new(*group, incoming.point.clone(), slots, tables));
-                begun.push(*group);
-            }
-        }
-        begun
-    }
-
-    /// The next job for a received snapshot: a piece of its file, and then an empty one after each
-    /// step of loading, which lets other work run. After `None`, the caller calls `complete`.
-    pub fn next_piece(&mut self, group: GroupId) -> Option<Vec<DiskOp>> {
-        let Incoming { writer, loader, have, .. } = self.incoming.get_mut(&group)?;
-        writer.as_mut()?.next(SNAPSHOT_CHUNK_BYTES).or_else(|| {
-            *loader = loader.take().or_else(|| ShardLoader::new(std::mem::take(have)));
-            loader.as_mut()?.step().then(Vec::new)
-        })
-    }
-
-    /// The file of a received snapshot is durable. Returns the snapshot.
-    pub fn complete(&mut self, group: GroupId) -> Option<CompleteSnapshot> {
-        let incoming = self.incoming.remove(&group)?;
-        Some(CompleteSnapshot {
-            from: incoming.from,
-            transfer: incoming.transfer,
-            term: incoming.term,
-            point: incoming.point,
-            state: incoming.loader.map(|loader| Box::new(loader.finish())),
-            tables: incoming.tables.unwrap_or_default(),
-            fetched: incoming.fetched,
-            reused: incoming.digests.len() - incoming.fetched,
-        })
-    }
-
-    /// Gives up a transfer, because there is no space for the file. The slots that have arrived
-    /// stay in memory. Returns the operations that remove the incomplete file.
-    pub fn abandon_writing(&mut self, group: GroupId) -> Vec<DiskOp> {
-        let writer = self.incoming.get_mut(&group).and_then(|incoming| incoming.writer.take());
-        self.abandon_incoming(group);
-        writer.map(|mut writer| writer.abandon()).unwrap_or_default()
-    }
-
-    /// Drops the slots of earlier transfers after a snapshot is installed. Returns the operations
-    /// that remove the partial file.
+    /// Returns the operations that remove what earlier transfers have left of a group.
     pub fn forget_partial(&mut self, group: GroupId) -> Vec<DiskOp> {
-        let kept = self.attempts.get_mut(&group).map(|attempts| std::mem::take(&mut attempts.kept));
-        for (_, slot) in kept.into_iter().flatten() {
-            self.remains.take_slot(slot);
-        }
         self.partials.remove(group)
     }
 
-    /// Gives up an incoming transfer and keeps the slots that have arrived.
+    /// Gives up an incoming transfer. The slots that have arrived stay in its partial file.
     pub fn abandon_incoming(&mut self, group: GroupId) {
-        if let Some(Incoming { have, assembler, fetched, .. }) = self.incoming.remove(&group) {
+        if let Some(Incoming { own, checker, fetched, .. }) = self.incoming.remove(&group) {
             reached(Mark::TransferAbandoned);
-            if let Some((_, unfinished)) = assembler {
-                self.remains.take_slot(unfinished.into_slot());
+            for slot in own.into_values().chain(checker.map(SlotChecker::into_slot)) {
+                self.remains.take_slot(slot);
             }
-            self.keep(group, have);
             self.attempts.entry(group).or_default().has_stalled = fetched == 0;
         }
     }
 
-    /// Keeps slots for the next transfer of their group.
-    pub fn keep(&mut self, group: GroupId, slots: BTreeMap<Slot, Arc<SlotState>>) {
-        self.attempts.entry(group).or_default().kept.extend(slots);
-    }
-
     /// Whether a transfer of this group was interrupted after it had made progress.
     pub fn can_resume(&self, group: GroupId) -> bool {
-        self.attempts.get(&group).is_some_and(|attempts| !attempts.kept.is_empty() && !attempts.has_stalled)
+        !self.receives(group)
+            && self.partials.has_slots(group)
+            && self.attempts.get(&group).is_some_and(|attempts| !attempts.has_stalled)
     }
 
-    /// Gives up the incoming transfers without progress. One that has arrived waits for the disk
-    /// however long that takes, unless it has no space.
-    pub fn expire_incoming(&mut self, now: Mono, is_disk_full: bool, outbox: &mut Outbox) {
+    /// Gives up the incoming transfers without progress. What has arrived waits for the disk
+    /// however long that takes, unless it has no space. Returns the operations that then remove it.
+    pub fn expire_incoming(&mut self, now: Mono, is_disk_full: bool, outbox: &mut Outbox) -> Vec<DiskOp> {
         let excused = outbox.excused();
-        let is_stale = |incoming: &Incoming| {
-            let awaits_disk = incoming.writer.is_some() || incoming.has_arrived() && !is_disk_full;
-            !awaits_disk && now > incoming.expires.due(excused)
-        };
-        while let Some((&group, stale)) = self.incoming.iter().find(|(_, incoming)| is_stale(incoming)) {
-            let step = SnapshotStep::Finished { transfer: stale.transfer, installed: false };
-            outbox.send(stale.from, Message::Snapshot { group, step });
-            self.abandon_incoming(group);
+        let mut stale = Vec::new();
+        for (&group, incoming) in &mut self.incoming {
+            let awaits_disk = incoming.has_arrived() || self.partials.unwritten_bytes(group) > 0;
+            if incoming.storing.is_some() || awaits_disk && !is_disk_full {
+                incoming.expires = expiry(incoming.received_bytes > 0, now, excused);
+            } else if now > incoming.expires.due(excused) {
+                let step = SnapshotStep::Finished { transfer: incoming.transfer, installed: false };
+                outbox.send(incoming.from, Message::Snapshot { group, step });
+                stale.push(group);
+            }
         }
+        let mut ops = Vec::new();
+        for group in stale {
+            self.abandon_incoming(group);
+            if is_disk_full {
+                ops.extend(self.partials.remove(group));
+            }
+        }
+        ops
     }
 
     /// Forgets the transfers of groups that have long needed none. Returns the operations that

@@ -90,10 +90,11 @@ impl Sources {
         pull: &Pull,
         now: Mono,
     ) {
+        let scale = group.shard().map(|shard| shard.limit_scale()).unwrap_or_default();
         let source = self.all.entry(id).or_default();
         match source.pulls.get(&sender) {
             Some(held) if held.pull.kind >= pull.kind => return,
-            None if source.pulls.len() >= MAX_HELD_PULLS => return,
+            None if source.pulls.len() >= scale.times(MAX_HELD_PULLS) => return,
             _ => {}
         }
         let (scanned, unconfirmed) = match pull.kind {
@@ -260,7 +261,10 @@ impl Sources {
     /// Panics if an invariant of this type is violated.
     pub fn check_invariants(&self) {
         for source in self.all.values() {
-            assert!((1..=MAX_HELD_PULLS).contains(&source.pulls.len()), "a source has no pulls or too many");
+            assert!(
+                (1..=proto::limit_scale::LimitScale::MAX.times(MAX_HELD_PULLS)).contains(&source.pulls.len()),
+                "a source has no pulls or too many"
+            );
         }
     }
 }

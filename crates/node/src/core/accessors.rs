@@ -76,6 +76,16 @@ impl Core {
         self.env.replicas.rebuilding.ids()
     }
 
+    /// The size of a shard's history of changes, unless the memory limit leaves less.
+    pub fn watch_history_bytes(&self) -> u64 {
+        crate::watches::wanted_history_bytes(&self.env.facts)
+    }
+
+    /// Whether the local replica of this group is loading a snapshot in place of its data.
+    pub fn reloads(&self, id: GroupId) -> bool {
+        self.env.replicas.reloading.contains(id)
+    }
+
     /// This node's copy of the cluster metadata.
     pub fn metadata(&self) -> &MetadataState {
         &self.env.facts.metadata
@@ -681,7 +691,7 @@ impl Core {
         env.memory.check_invariants(&mut env.replicas.groups.values().map(|group| group.growth()));
         for (id, group) in env.replicas.groups.iter() {
             assert!(group.id() == *id && env.facts.layout.has(*id), "group {id} is in the wrong place");
-            assert!(!env.replicas.rebuilding.contains(*id), "group {id} runs while it is being rebuilt");
+            assert!(!env.replicas.awaits_state(*id), "group {id} runs without its state");
             group.check_invariants();
         }
     }

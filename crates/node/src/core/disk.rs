@@ -2,16 +2,21 @@
 //!
 //! When a received snapshot's file is complete, the core offers it to the Raft library. Once the
 //! library has restored the group at that point and that is durable, the state machine is replaced.
+//! If the snapshot is not in memory yet, the replica is reloaded first (`group::reload`).
 
 use crate::core::Core;
 use crate::disk::jobs::Purpose;
 use crate::disk::sealing::{Completion, batch_durable};
 use crate::disk::snapshot_files::own_piece_written;
 use crate::transfers::send_finished;
+use bytes::Bytes;
 use group::rebuild::RebuiltReplica;
+use group::reload::Reloaded;
+use instruments::impossible;
+use instruments::marks::{Mark, reached};
 use proto::ids::{GroupId, NodeId};
 use proto::peer::{ConsensusKind, ConsensusMessage};
-use storage::disk::{JobId, JobResult};
+use storage::disk::{JobId, JobResult, Lane};
 use worker::disk::fatal_disk_message;
 use worker::event::Event;
 use worker::facts::Facts;
@@ -35,7 +40,7 @@ impl Core {
             return env.outputs.outbox.pass_on(owner, Input::DiskDone { job, result });
         }
         let Some(purpose) = env.outputs.jobs.end(job) else { return };
-        if let Err(error) = result {
+        if let Err(error) = &result {
             // Other files can be rewritten. Only a failed WAL batch leaves durability in doubt.
             if error.full && !is_batch {
                 return self.space_ran_out(&purpose);
@@ -47,9 +52,10 @@ impl Core {
             // Rule 6 of the contract (`io`): the state on disk after a failed write or fsync is
             // unknown, so the process must stop.
             self.shutdown
-                .abort(&mut self.env.outputs.out, Output::Fatal { message: fatal_disk_message(&error) });
+                .abort(&mut self.env.outputs.out, Output::Fatal { message: fatal_disk_message(error) });
             return;
         }
+        let read = result.unwrap_or_default();
         match purpose {
             Purpose::Batch(batch) => {
                 let Facts { now, config, disk_health, .. } = &mut self.env.facts;
@@ -62,7 +68,8 @@ impl Core {
                 self.env.log.owned_mut().maintenance_done(true);
             }
             Purpose::OwnSnapshot => self.with_snapshots(own_piece_written),
-            Purpose::ReceivedSnapshot(group) => self.received_snapshot_piece(group),
+            Purpose::ReceivedSnapshot(group) => self.store_received(group, &read),
+            Purpose::Reload(group) => self.reload(group, &read),
             Purpose::PartialSnapshot => self.transfers.partial_written(),
             Purpose::SetAside | Purpose::Housekeeping => {}
         }
@@ -79,7 +86,7 @@ impl Core {
             Purpose::OwnSnapshot => self.snapshots.abandon(),
             Purpose::ReceivedSnapshot(group) => self.transfers.abandon_writing(*group),
             Purpose::PartialSnapshot => self.transfers.abandon_partial(),
-            Purpose::SetAside | Purpose::Housekeeping | Purpose::Batch(_) => Vec::new(),
+            Purpose::SetAside | Purpose::Housekeeping | Purpose::Reload(_) | Purpose::Batch(_) => Vec::new(),
         };
         self.env.outputs.housekeeping(ops);
     }
@@ -94,9 +101,11 @@ impl Core {
 
     fn part_durable(&mut self, Completion { works, journal, finish_rebuild, retire }: Completion) {
         for (id, work) in works {
-            self.with_group(id, |group, ctx| group.persisted(work, ctx));
-            self.install_restored(id);
-            self.env.replicas.dirty.insert(id);
+            if self.env.replicas.groups.get(&id).is_some_and(|group| group.needs_reload(work)) {
+                self.begin_reload(id, work);
+            } else {
+                self.work_durable(id, work);
+            }
         }
         for id in finish_rebuild {
             self.finish_rebuild(id);
@@ -108,6 +117,16 @@ impl Core {
         self.env.outputs.housekeeping(retire);
     }
 
+    /// Reports that a group's work up to this number is durable.
+    fn work_durable(&mut self, id: GroupId, work: u64) {
+        self.with_group(id, |group, ctx| group.persisted(work, ctx));
+        if self.env.replicas.groups.get(&id).is_some_and(|group| group.can_install_snapshot()) {
+            self.with_tentative(|tentative, ctx| tentative.keep_values(ctx, id));
+            self.install_restored(id);
+        }
+        self.env.replicas.dirty.insert(id);
+    }
+
     /// Begins to write the snapshots and pieces that have arrived.
     pub(super) fn begin_received_snapshots(&mut self) {
         if !self.transfers.streams().has_received() || self.env.facts.disk_health.is_out() {
@@ -115,14 +134,16 @@ impl Core {
         }
         for group in self.transfers.begin_writing(&mut self.env.outputs, &self.snapshots) {
             self.replica_changes.set_aside_damaged(&mut self.env.outputs, group);
-            self.received_snapshot_piece(group);
+            self.store_received(group, &[]);
         }
     }
 
-    /// Writes the next piece of a received snapshot. Once the file is complete, offers the snapshot
-    /// to the Raft library.
-    fn received_snapshot_piece(&mut self, id: GroupId) {
-        let Some(complete) = self.transfers.write_piece(&mut self.env.outputs, id) else { return };
+    /// Continues with a received snapshot, given what its last job has read. Once the file is
+    /// complete, offers the snapshot to the Raft library.
+    fn store_received(&mut self, id: GroupId, read: &[Bytes]) {
+        let Some(complete) = self.transfers.store(&mut self.env.outputs, &self.snapshots, id, read) else {
+            return;
+        };
         if self.env.replicas.rebuilding.contains(id) {
             return self.with_rebuilding(|rebuilding, ctx| rebuilding.persist(ctx, id, complete));
         }
@@ -134,24 +155,62 @@ impl Core {
         let group = env.replicas.groups.get_mut(&id).expect("just pumped");
         let committed = group.view().committed;
         match group.take_unused_snapshot() {
-            Some(unused) => self.transfers.discard(
-                &mut env.remains,
-                &mut env.outputs,
-                &self.snapshots,
-                id,
-                unused,
-                committed,
-            ),
+            Some(unused) => {
+                reached(Mark::ReceivedNotNeeded);
+                self.transfers.discard(&mut env.outputs, &self.snapshots, id, unused, committed);
+            }
             None => self.snapshots.supersede(id, index),
+        }
+    }
+
+    /// Takes a replica out of service to load its snapshot, which `work` has made durable.
+    fn begin_reload(&mut self, id: GroupId, work: u64) {
+        reached(Mark::ReplicaReloaded);
+        self.with_tentative(|tentative, ctx| {
+            tentative.keep_values(ctx, id);
+            tentative.journal_values_for_snapshot(ctx, id);
+        });
+        let Some(group) = self.env.replicas.groups.remove(&id) else { return impossible() };
+        self.env.replicas.reloading.begin(group, work);
+        self.agenda.forget(id);
+        self.coordinator.leader_changed();
+        // This flush returns the waiting weak requests to their coordinators.
+        self.env.replicas.dirty.insert(id);
+        self.reload(id, &[]);
+    }
+
+    /// Continues a reload, given what its last job has read.
+    fn reload(&mut self, id: GroupId, read: &[Bytes]) {
+        let env = &mut self.env;
+        match env.replicas.reloading.step(id, read) {
+            None => impossible(),
+            Some(Reloaded::Job(ops)) => env.outputs.job(Lane::Bulk, ops, Purpose::Reload(id)),
+            Some(Reloaded::Done(group, work)) => {
+                env.replicas.groups.insert(id, *group);
+                self.with_group(id, |group, ctx| group.persisted(work, ctx));
+                self.install_restored(id);
+                self.env.replicas.dirty.insert(id);
+                self.with_tentative(|tentative, ctx| tentative.request_missed(ctx, id));
+                self.coordinator.leader_changed();
+            }
+            Some(Reloaded::Lost(replica, error, mut remains)) => {
+                env.remains.absorb(&mut remains);
+                env.outputs.events.push(Event::SnapshotDamaged { group: id, why: error.to_string() });
+                self.replica_changes.begin_rebuild(
+                    &env.facts,
+                    &mut env.replicas,
+                    &mut self.coordinator,
+                    id,
+                    replica,
+                );
+                self.replica_changes.note_damaged(id, self.snapshots.durable(id));
+            }
         }
     }
 
     /// Installs a received snapshot in the state machine, once it is durable and the Raft library
     /// has restored it.
     fn install_restored(&mut self, id: GroupId) {
-        if self.env.replicas.groups.get(&id).is_some_and(|group| group.can_install_snapshot()) {
-            self.with_tentative(|tentative, ctx| tentative.keep_values(ctx, id));
-        }
         let Some(group) = self.env.replicas.groups.get_mut(&id) else { return };
         let Some(complete) = group.install_snapshot() else { return };
         self.env.clock.merge_committed(group.machine().last());

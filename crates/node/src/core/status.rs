@@ -53,6 +53,7 @@ struct Addition {
     hints: usize,
     bookkeeping: BookkeepingStatus,
     local_reads: LocalReadsStatus,
+    batched_for_order: u64,
     transfers: Vec<TransferStatus>,
     shards: Vec<ShardStatus>,
     /// The size of the send window to each member, and the bytes in flight.
@@ -96,6 +97,7 @@ impl Addition {
         all.hints += self.hints;
         all.bookkeeping = all.bookkeeping.join(self.bookkeeping);
         all.local_reads.add(&self.local_reads);
+        all.batched_for_order += self.batched_for_order;
         all.transfers.extend_from_slice(&self.transfers);
         for (id, (window_bytes, in_flight_bytes)) in &self.windows {
             let at = all.nodes.binary_search_by_key(&id.0, |node| node.id).ok();
@@ -137,6 +139,7 @@ impl Core {
                 hints: self.held_hints(),
                 bookkeeping: self.bookkeeping(),
                 local_reads: env.local_reads.status(&env.replicas, now.mono),
+                batched_for_order: self.coordinator.stats().batched_for_order,
                 transfers: self.transfers.streams().in_progress(now.mono),
                 shards: own.map(|placement| self.shard_status(placement)).collect(),
                 windows: members.map(|node| (*node, env.outputs.outbox.window_usage(*node))).collect(),
@@ -251,6 +254,7 @@ impl Core {
             bookkeeping: self.bookkeeping(),
             stable_reads: self.stable_reads().into(),
             local_reads: env.local_reads.status(&env.replicas, now.mono),
+            batched_for_order: self.coordinator.stats().batched_for_order,
             migration: env.facts.metadata.stage(),
             archive: self.archive_status(),
             time_ahead_ms: env.facts.time.ahead_of_clock_ms(),
@@ -377,6 +381,7 @@ impl Core {
                 .replicas
                 .groups
                 .get(&placement.shard.group())
+                .or_else(|| self.env.replicas.reloading.group(placement.shard.group()))
                 .map(|group| self.group_status(group)),
         }
     }

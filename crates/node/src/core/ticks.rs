@@ -88,7 +88,7 @@ impl Core {
         {
             self.timers.announce_soon();
         }
-        if !env.replicas.rebuilding.is_empty()
+        if !env.replicas.all_have_state()
             || self.sequencer.is_active()
             || !self.coordinator.is_idle()
             || !env.facts.may_lead()

@@ -13,7 +13,7 @@ use crate::disk::recovery::newest_copy;
 use crate::disk::start_error::StartError;
 use maps::SmallMap;
 use metadata::state::MetadataState;
-use proto::ids::GroupId;
+use proto::ids::{GroupId, LogIndex};
 use storage::disk::{Disk, DiskError};
 use storage::{metadata_copy, snapshot};
 use worker::config::Config;
@@ -31,6 +31,11 @@ impl DamagedSnapshots {
         files.retain(|file| snapshot::group_of(file) == Some(id));
         self.files.insert(id, files);
         Ok(())
+    }
+
+    /// Adds the full snapshot that a running node has found damaged.
+    pub(crate) fn add_file(&mut self, id: GroupId, index: LogIndex) {
+        self.files.insert(id, vec![snapshot::file_name(id, index)]);
     }
 
     /// Forgets the files of a group, and returns them.

@@ -21,8 +21,10 @@ pub(crate) enum Purpose {
     LogMaintenance,
     /// A piece of a snapshot that this node makes.
     OwnSnapshot,
-    /// A piece of a received snapshot's file.
+    /// A step of completing or loading a received snapshot's file.
     ReceivedSnapshot(GroupId),
+    /// A step of loading a received snapshot in place of the old data.
+    Reload(GroupId),
     /// Pieces of a snapshot that is still arriving.
     PartialSnapshot,
     /// The renaming of a damaged snapshot's file.

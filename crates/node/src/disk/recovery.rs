@@ -22,7 +22,7 @@ use instruments::marks::{Mark, reached};
 use maps::{GroupMap, SmallMap};
 use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
-use proto::ids::{CoreId, GroupId, LogIndex, NodeId, ReplicaId, ReplicaNumber, Slot, Term};
+use proto::ids::{CoreId, GroupId, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
 use proto::peer::{ConsensusEntry, SnapshotPoint};
 use proto::time::Now;
 use shard::StateMachine;
@@ -36,7 +36,6 @@ use storage::log::{
     DeferredEntries, EntryBudget, Log, LogError, LogOwner, Record, Recovered, RecoveredGroup,
 };
 use storage::snapshot::{self, Partial, SnapshotError};
-use storage::state::SlotState;
 use weak::{Tentative, skip_released_numbers};
 use worker::config::Config;
 use worker::disk::{JOURNAL, Journals, SharedLog};
@@ -72,7 +71,7 @@ pub(crate) struct RecoveredReplicas {
     /// Events for the groups that were force-recovered or are damaged.
     pub(crate) events: Vec<Event>,
     /// The slots that interrupted transfers have left behind.
-    pub(crate) partials: SmallMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
+    pub(crate) partials: SmallMap<GroupId, Partial>,
 }
 
 impl RecoveredCore {

@@ -279,7 +279,7 @@ impl Readiness {
     /// See `Core::are_replicas_ready`.
     pub(crate) fn are_replicas_ready(&self, replicas: &Replicas) -> bool {
         let mut views = replicas.groups.values().map(Group::view);
-        replicas.rebuilding.is_empty()
+        replicas.all_have_state()
             && self.missing_votes() == 0
             && views.all(|view| view.leader.0 != 0 && (!view.leads || view.serves))
     }

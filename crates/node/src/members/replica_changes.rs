@@ -101,7 +101,7 @@ impl ReplicaChanges {
             let Some(replica) = placement.on(facts.me) else { continue };
             let is_gone = log.gone(*id).is_some_and(|gone| replica <= gone)
                 && !facts.config.planted.is(Planted::LateCopyMakesReplica);
-            if !is_gone && !replicas.groups.contains_key(id) && !replicas.rebuilding.contains(*id) {
+            if !is_gone && !replicas.groups.contains_key(id) && !replicas.awaits_state(*id) {
                 new.push((*id, replica));
             }
         }
@@ -219,6 +219,11 @@ impl ReplicaChanges {
             events: &mut outputs.events,
         };
         body(&mut self.digests, &mut ctx)
+    }
+
+    /// Records that the snapshot at `index` of a replica that is being rebuilt is damaged.
+    pub(crate) fn note_damaged(&mut self, id: GroupId, index: LogIndex) {
+        self.damaged.add_file(id, index);
     }
 
     /// Renames the files of a group's damaged snapshot, if it has one.

@@ -94,6 +94,10 @@ pub struct Status {
     pub stable_reads: StableReadsStatus,
     /// Its read leases.
     pub local_reads: LocalReadsStatus,
+    /// Its clients' requests of one shard that have joined a cross-shard batch since its start, to
+    /// keep the order of their pipelines.
+    #[serde(default)]
+    pub batched_for_order: u64,
     /// The cluster's stage of migration.
     pub migration: Stage,
     /// Present if the cluster expects an archiver.

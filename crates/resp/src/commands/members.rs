@@ -50,7 +50,7 @@ pub fn settings(core: &Core) -> serde_json::Value {
         "replicas": core.metadata().map.replication_factor,
         "replace_after_ms": u64::try_from(core.replace_after().as_millis()).unwrap_or(u64::MAX),
         "stable_reads": core.metadata().stable_reads().name(),
-        "watch_history_bytes": core.metadata().watch_history_bytes().unwrap_or(worker::limits::DEFAULT_WATCH_HISTORY_BYTES),
+        "watch_history_bytes": core.watch_history_bytes(),
         "voter_regions": core.metadata().listed_voter_regions().collect::<Vec<_>>(),
         "archive": core.metadata().archive().name(),
         "local_reads": core.metadata().local_reads().name(),

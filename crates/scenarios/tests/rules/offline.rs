@@ -332,7 +332,7 @@ fn a_late_attempt_is_not_applied_after_its_id_has_left_the_window() {
         cluster.call(AWAY, &with_id("eventual", 1, "retried"));
         cluster.call(AWAY, &with_id("eventual", 2, "late"));
         cluster.call(HOME, &with_id("eventual", 1, "retried"));
-        pipeline(cluster, HOME, (3..100).map(|number| with_id("linearizable", number, "other")));
+        pipeline(cluster, HOME, (3..2_100).map(|number| with_id("linearizable", number, "other")));
         heal(cluster);
         [cluster.call(HOME, "GET retried"), cluster.call(HOME, "GET late")] == [text("1"), text("1")]
     });

@@ -7,10 +7,11 @@ use instruments::Planted;
 use proto::commands::parse_request;
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
-use proto::peer::Message;
+use proto::peer::{ConsensusKind, Message};
 use proto::request::error::ErrorKind;
 use proto::request::outcome::Outcome;
 use proto::values::reply::Reply;
+use worker::io::Input;
 
 fn pipeline(cluster: &mut Cluster, at: usize, lines: impl IntoIterator<Item = String>) -> Vec<u64> {
     let send = |line: String| {
@@ -26,13 +27,14 @@ fn reply_and_version(cluster: &mut Cluster, request: u64) -> (Reply, Timestamp) 
     }
 }
 
-/// A client writes `a` and then `c`, but no other node gets `a`. Returns whether a reader that
-/// finds `c` is kept from missing `a`.
-fn keeps_a_causal_chain(cluster: &mut Cluster) -> bool {
-    cluster.lost = Some(Box::new(|message| {
-        matches!(message, Message::ReplicateTentative { group: id, .. } | Message::ProposeTentative { group: id, .. }
-            if *id == group(A))
-    }));
+fn is_weak_write_for(leader: usize, message: &Message) -> bool {
+    matches!(message, Message::ReplicateTentative { group: id, .. } | Message::ProposeTentative { group: id, .. }
+        if *id == group(leader))
+}
+
+/// A client writes `a` and then `c`, but no other node gets `a`.
+fn write_half_a_causal_chain(cluster: &mut Cluster) {
+    cluster.lost = Some(Box::new(|message| is_weak_write_for(A, message)));
     for request in pipeline(cluster, CLIENT, ["a", "c"].map(|key| format!("SET@causal {key} 1"))) {
         assert_eq!(reply_of(cluster, CLIENT, request), Some(Reply::OK));
     }
@@ -40,6 +42,11 @@ fn keeps_a_causal_chain(cluster: &mut Cluster) -> bool {
     // The time of the shard of `a` passes the version of `c`.
     assert_eq!(cluster.call(A, "SET {a}other 1"), Reply::OK);
     cluster.pass(100);
+}
+
+/// Returns whether a reader that finds that `c` is kept from missing `a`.
+fn keeps_a_causal_chain(cluster: &mut Cluster) -> bool {
+    write_half_a_causal_chain(cluster);
     let reads = pipeline(cluster, B, ["c", "a"].map(|key| format!("GET@causal {key}")));
     assert_eq!(reply_of(cluster, B, reads[0]), Some(text("1")));
     reply_of(cluster, B, reads[1]) != Some(Reply::Nil)
@@ -53,6 +60,49 @@ fn a_pipelined_causal_write_depends_on_the_one_before_it() {
 #[test]
 fn a_pipelined_causal_read_follows_the_dependencies_of_the_one_before_it() {
     story(Planted::GainedDotIgnored, keeps_a_causal_chain);
+}
+
+#[test]
+fn a_causal_session_follows_the_dependencies_of_its_pipelined_strong_reads() {
+    let in_a_batch = ["MSET {a}u 1 {b}u 1", "GET c", "GET a"];
+    let between_writes = ["SET {c}u 1", "GET c", "SET {c}u 2"];
+    for lines in [between_writes, in_a_batch] {
+        let mut cluster = each_leads_its_shard(Planted::Nothing);
+        let first = pipeline(&mut cluster, B, ["GET@causal b".to_owned()]);
+        assert_eq!(reply_of(&mut cluster, B, first[0]), Some(Reply::Nil));
+        write_half_a_causal_chain(&mut cluster);
+        let sent = pipeline(&mut cluster, B, lines.map(String::from));
+        assert_eq!(reply_of(&mut cluster, B, sent[1]), Some(text("1")));
+        assert_eq!(reply_of(&mut cluster, B, sent[2]), None, "{lines:?}");
+    }
+}
+
+#[test]
+fn a_watermark_does_not_make_the_result_of_a_lagging_replica_newer() {
+    let mut cluster = each_leads_its_shard(Planted::Nothing);
+    let change = metadata::settings::change("stable-reads", "off").expect("the mode is valid");
+    cluster.inputs.push_back((0, Input::Change { change }));
+    cluster.pass(500);
+    let lags = |message: &Message| {
+        matches!(message, Message::Consensus { group: id, to, message, .. }
+            if *id == group(A) && to.node().0 == B as u64 + 1 && message.kind == ConsensusKind::Append)
+    };
+    cluster.lost = Some(Box::new(move |message| lags(message) || is_weak_write_for(B, message)));
+    for line in ["SET@causal b slow", "SET@causal a old"] {
+        assert_eq!(cluster.call(CLIENT, line), Reply::OK);
+    }
+    cluster.pass(50);
+    // These depend on no weak write, and the watermark of those above gets a later time.
+    for request in pipeline(&mut cluster, A, ["SET a new", "SET c 1"].map(String::from)) {
+        assert_eq!(reply_of(&mut cluster, A, request), Some(Reply::OK));
+    }
+    cluster.lost = Some(Box::new(lags));
+    cluster.pass(1_000);
+    // The first read makes the others start together.
+    let reads =
+        pipeline(&mut cluster, B, ["GET {c}absent", "GET@causal c", "GET@causal a"].map(String::from));
+    assert_eq!(reply_of(&mut cluster, B, reads[1]), Some(text("1")));
+    assert_ne!(reply_of(&mut cluster, B, reads[2]), Some(text("old")));
 }
 
 #[test]

@@ -147,6 +147,7 @@ kinds! {
     CausalUnprotected "causal_unprotected" Info,
     LeasesRefused "leases_refused" Info,
     ClockMayStop "clock_may_stop" Info,
+    OrderCostly "order_costly" Info,
     Migrating "migrating" Info,
     LeadersSpread "leaders_spread" Info,
     WorkersUnused "workers_unused" Info,

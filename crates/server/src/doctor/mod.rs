@@ -6,8 +6,8 @@
 //!
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
 //! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `stable_reads`, `local_reads`,
-//!   `security`, `slowness`, `connections`, `incidents`, `delays`, `versions`, `precautions`: the
-//!   checks.
+//!   `security`, `slowness`, `connections`, `incidents`, `delays`, `versions`, `pipelines`,
+//!   `precautions`: the checks.
 //! * `finding`: their results.
 //!
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
@@ -24,6 +24,7 @@ mod incidents;
 mod local_reads;
 mod migration;
 mod nodes;
+mod pipelines;
 mod precautions;
 mod regions;
 mod request_ids;
@@ -67,6 +68,7 @@ impl Survey {
             .chain(delays::notes(self))
             .chain(stable_reads::check(self))
             .chain(local_reads::check(self))
+            .chain(pipelines::check(self))
             .chain(regions::spread_leaders(self))
             .chain(capacity::unused_workers(self))
             .chain(capacity::unlimited_memory(self))

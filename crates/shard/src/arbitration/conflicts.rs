@@ -7,6 +7,7 @@ use crate::limits::{MAX_CONFLICT_BYTES, MAX_CONFLICTS};
 use bytes::Bytes;
 use instruments::impossible;
 use proto::hlc::Timestamp;
+use proto::limit_scale::LimitScale;
 use proto::log::tentative::{Dot, Operation, SupersedeReason};
 use proto::ops::{
     AddOptions, BitmapWrite, End, HashWrite, JsonChange, JsonWrite, KeyWrite, ListWrite, SetExpiry, SetWrite,
@@ -92,10 +93,10 @@ pub(super) struct Conflicts {
 }
 
 impl Conflicts {
-    pub(super) fn note(&mut self, conflict: Conflict) {
+    pub(super) fn note(&mut self, conflict: Conflict, scale: LimitScale) {
         self.bytes = self.bytes.saturating_add(conflict.weight());
         self.newest.push_back(Arc::new(conflict));
-        while self.newest.len() > MAX_CONFLICTS || self.bytes > MAX_CONFLICT_BYTES {
+        while self.newest.len() > scale.times(MAX_CONFLICTS) || self.bytes > scale.times(MAX_CONFLICT_BYTES) {
             let Some(oldest) = self.newest.pop_front() else { return impossible() };
             self.bytes = self.bytes.saturating_sub(oldest.weight());
         }
@@ -114,7 +115,7 @@ impl From<Vec<Conflict>> for Conflicts {
     fn from(all: Vec<Conflict>) -> Conflicts {
         let mut conflicts = Conflicts::default();
         for conflict in all {
-            conflicts.note(conflict);
+            conflicts.note(conflict, LimitScale::MAX);
         }
         conflicts
     }
@@ -242,7 +243,8 @@ impl Conflicts {
         let bytes: usize = self.iter().map(Conflict::weight).sum();
         assert_eq!(self.bytes, bytes, "the conflict log has miscounted its bytes");
         assert!(
-            self.newest.len() <= MAX_CONFLICTS && bytes <= MAX_CONFLICT_BYTES,
+            self.newest.len() <= LimitScale::MAX.times(MAX_CONFLICTS)
+                && bytes <= LimitScale::MAX.times(MAX_CONFLICT_BYTES),
             "the conflict log is too long"
         );
     }

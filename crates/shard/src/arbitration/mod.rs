@@ -79,6 +79,7 @@ use instruments::Planted;
 use key_histories::{KeyHistories, KeyHistory, StoredQueue};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
+use proto::limit_scale::LimitScale;
 use proto::log::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
 use proto::peer::versions::Rules;
 use proto::values::database::Database;
@@ -184,12 +185,12 @@ pub struct Arbitration {
 impl Arbitration {
     /// Imports the conflict log of these slots from another cluster's shard. This cluster's origins
     /// have written nothing yet, so no history is needed.
-    pub(crate) fn take_over(&mut self, other: &Arbitration, slots: &Range<Slot>) {
+    pub(crate) fn take_over(&mut self, other: &Arbitration, slots: &Range<Slot>, scale: LimitScale) {
         self.gc_floor = self.gc_floor.max(other.gc_floor);
         self.flushed = self.flushed.max(other.flushed);
         self.compacted = self.compacted.max(other.compacted);
         for conflict in other.conflicts.iter().filter(|conflict| slots.contains(&slot_of(&conflict.key))) {
-            self.conflicts.note(conflict.clone());
+            self.conflicts.note(conflict.clone(), scale);
             self.superseded = self.superseded.saturating_add(1);
         }
         if self.planted.is(Planted::RestoredDotsStay) {

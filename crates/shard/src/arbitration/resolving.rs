@@ -232,7 +232,8 @@ fn record(shard: &mut ShardMachine, at: Timestamp, operation: &Operation, loss: 
     let Some(key) = single_key(&operation.write) else { return };
     if let Loss::Superseded(lost, why) = &loss {
         shard.arbitration.superseded = shard.arbitration.superseded.saturating_add(1);
-        shard.arbitration.conflicts.note(Conflict::new(key, lost, operation, *why, at));
+        let scale = shard.limit_scale();
+        shard.arbitration.conflicts.note(Conflict::new(key, lost, operation, *why, at), scale);
     }
     if !shard.arbitration.planted.is(Planted::LossNotRecorded) {
         shard.tally.conflict_records.push(ConflictRecord::new(key, operation, at, loss));

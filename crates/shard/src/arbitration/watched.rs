@@ -16,6 +16,7 @@ use crate::limits::{MAX_WATCHED_ABSENT_BYTES, WATCHED_ABSENT_RETENTION_MS};
 use crate::{ShardMachine, StateMachine};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
+use proto::limit_scale::LimitScale;
 use proto::log::entry::EntryAction;
 use proto::ops::{KeyRead, Read, Watch, Write};
 use std::collections::BTreeMap;
@@ -46,13 +47,13 @@ impl Watched {
         self.newer.get(key).or_else(|| self.older.get(key)).copied()
     }
 
-    fn add(&mut self, key: &[u8], now: Timestamp) {
+    fn add(&mut self, key: &[u8], now: Timestamp, scale: LimitScale) {
         if self.newer.contains_key(key) {
             return;
         }
         let complete_after = self.older.remove(key).unwrap_or(now);
         let bytes = ROW_BYTES + key.len();
-        if self.newer_bytes + bytes > MAX_WATCHED_ABSENT_BYTES / 2
+        if self.newer_bytes + bytes > scale.times(MAX_WATCHED_ABSENT_BYTES) / 2
             || now.wall_ms() > self.newer_began.wall_ms() + WATCHED_ABSENT_RETENTION_MS
         {
             self.older = std::mem::take(&mut self.newer);
@@ -102,8 +103,9 @@ impl StateMachine {
     /// Begins to track the absent keys of a `WATCH` that has arrived at the leader.
     pub fn track_watches(&mut self, read: &Read) {
         if let (StateMachine::Shard(shard), Read::Key(KeyRead::Versions { keys })) = (self, read) {
+            let scale = shard.limit_scale();
             for key in keys.iter().filter(|key| shard.state.get(key).is_none()) {
-                shard.arbitration.watched.add(key, shard.state.last());
+                shard.arbitration.watched.add(key, shard.state.last(), scale);
             }
         }
     }
@@ -141,11 +143,11 @@ mod tests {
     fn a_full_table_drops_the_keys_that_were_not_watched_again() {
         let mut watched = Watched::default();
         let now = Timestamp(7);
-        watched.add(b"once", now);
-        watched.add(b"often", now);
+        watched.add(b"once", now, LimitScale::default());
+        watched.add(b"often", now, LimitScale::default());
         for number in 0..=MAX_WATCHED_ABSENT_BYTES / 4_096 {
-            watched.add(&number.to_le_bytes().repeat(512), now);
-            watched.add(b"often", Timestamp(9));
+            watched.add(&number.to_le_bytes().repeat(512), now, LimitScale::default());
+            watched.add(b"often", Timestamp(9), LimitScale::default());
         }
         assert_eq!((watched.complete_after(b"once"), watched.complete_after(b"often")), (None, Some(now)));
         let keys = watched.newer.keys().chain(watched.older.keys());

@@ -1,6 +1,7 @@
 //! The fingerprints of the numbers in one client's window of request IDs.
 
 use proto::log::entry::Fingerprint;
+use std::collections::VecDeque;
 
 /// The memory that is counted for a list that is not empty, and for each fingerprint with its
 /// number. Replicas must agree on these.
@@ -9,7 +10,7 @@ const PAIR_BYTES: u64 = 16;
 
 /// In ascending order of the numbers.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Fingerprints(Vec<(u64, Fingerprint)>);
+pub(super) struct Fingerprints(VecDeque<(u64, Fingerprint)>);
 
 impl Fingerprints {
     /// The memory that is counted for a client's first fingerprint. Later ones need less.
@@ -58,6 +59,6 @@ impl Fingerprints {
         for [number, bits] in pairs {
             list.push((*number, Fingerprint::from_bits(*bits)?));
         }
-        list.is_sorted_by(|one, next| one.0 < next.0).then_some(Fingerprints(list))
+        list.is_sorted_by(|one, next| one.0 < next.0).then_some(Fingerprints(list.into()))
     }
 }

@@ -28,6 +28,7 @@ pub(crate) use request_ids::{IdState, RequestIds};
 
 use crate::limits::MAX_DEDUP_REPLY_BYTES;
 use proto::ids::{CoordinatorId, Incarnation};
+use proto::limit_scale::LimitScale;
 use proto::log::entry::ChannelPosition;
 use proto::request::outcome::Outcome;
 use proto::request::returned::Return;
@@ -54,6 +55,8 @@ pub struct DedupTable {
     coordinators: BTreeMap<CoordinatorId, Coordinator>,
     /// The idempotent writes of clients.
     pub(crate) ids: RequestIds,
+    #[serde(skip)]
+    scale: LimitScale,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -67,9 +70,9 @@ struct Coordinator {
 impl Coordinator {
     /// Enforces the limit of bytes. The newest reply and all returns stay.
     #[cold]
-    fn drop_oldest_replies(&mut self) {
+    fn drop_oldest_replies(&mut self, limit_bytes: usize) {
         let mut at = 0;
-        while self.reply_bytes > MAX_DEDUP_REPLY_BYTES && at + 1 < self.replies.len() {
+        while self.reply_bytes > limit_bytes && at + 1 < self.replies.len() {
             if self.replies[at].1.as_return().is_some() {
                 at += 1;
             } else if let Some((_, oldest)) = self.replies.remove(at) {
@@ -87,6 +90,12 @@ fn weight(outcome: &Outcome) -> usize {
 }
 
 impl DedupTable {
+    /// Sets the factor for the limits of both parts. Replicas must do so at the same entry.
+    pub(crate) fn set_scale(&mut self, scale: LimitScale) {
+        self.scale = scale;
+        self.ids.set_scale(scale);
+    }
+
     /// The clients' request IDs.
     pub fn ids(&self) -> &RequestIds {
         &self.ids
@@ -136,6 +145,7 @@ impl DedupTable {
 
     /// Records that the write at `position` was applied, with its outcome.
     pub(crate) fn applied(&mut self, position: &ChannelPosition, outcome: Outcome) {
+        let limit_bytes = self.scale.times(MAX_DEDUP_REPLY_BYTES);
         let coordinator = self.passed(position);
         coordinator.reply_bytes = coordinator.reply_bytes.saturating_add(weight(&outcome));
         coordinator.replies.push_back((position.number, outcome));
@@ -145,8 +155,8 @@ impl DedupTable {
             coordinator.reply_bytes = coordinator.reply_bytes.saturating_sub(weight(oldest));
             coordinator.replies.pop_front();
         }
-        if coordinator.reply_bytes > MAX_DEDUP_REPLY_BYTES {
-            coordinator.drop_oldest_replies();
+        if coordinator.reply_bytes > limit_bytes {
+            coordinator.drop_oldest_replies(limit_bytes);
         }
     }
 
@@ -208,7 +218,8 @@ impl DedupTable {
             assert_eq!(row.reply_bytes, bytes, "a channel has miscounted its stored replies");
             let mut earlier = row.replies.iter().rev().skip(1);
             assert!(
-                bytes <= MAX_DEDUP_REPLY_BYTES || earlier.all(|(_, outcome)| outcome.as_return().is_some()),
+                bytes <= self.scale.times(MAX_DEDUP_REPLY_BYTES)
+                    || earlier.all(|(_, outcome)| outcome.as_return().is_some()),
                 "a channel stores too many replies"
             );
         }

@@ -25,6 +25,7 @@ pub(crate) fn apply_entry(shard: &mut ShardMachine, version: u8) {
 pub(crate) fn adopt(shard: &mut ShardMachine, rules: Rules) {
     let rules = rules.max(shard.rules());
     shard.state.set_rules(rules);
+    shard.dedup.set_scale(shard.limit_scale());
     shard.arbitration.adopt(rules, shard.filters.seed(), shard.state.last());
     if let Some(history) = &mut shard.change_history {
         history.adopt(rules);

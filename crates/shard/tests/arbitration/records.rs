@@ -59,18 +59,19 @@ fn a_write_that_fails_on_the_current_value_is_superseded_and_logged(rules: Rules
 fn the_conflict_log_is_bounded_and_read(rules: Rules) {
     let mut shard = Shard::new(rules);
     shard.strong("SET k v");
+    let limit = if matches!(rules, Rules::Current) { 32 * MAX_CONFLICTS } else { MAX_CONFLICTS };
     let mut predecessor = 0;
-    for number in 1..=MAX_CONFLICTS as u64 + 5 {
+    for number in 1..=limit as u64 + 5 {
         let late = Operation { predecessor, ..operation(1, number, number, "SET k late") };
         assert!(superseded_by_strong(shard.commit(&late)));
         predecessor = number;
     }
     let arbitration = shard.shard().arbitration();
-    assert_eq!(arbitration.conflicts().count(), MAX_CONFLICTS);
+    assert_eq!(arbitration.conflicts().count(), limit);
     assert_eq!(arbitration.conflicts().next().map(|conflict| conflict.dot.number), Some(6));
-    assert_eq!(arbitration.superseded(), MAX_CONFLICTS as u64 + 5);
+    assert_eq!(arbitration.superseded(), limit as u64 + 5);
     match shard.answer(&Read::Key(KeyRead::Conflicts { key: Bytes::from_static(b"k") })).reply {
-        Reply::Array(all) => assert_eq!(all.len(), MAX_CONFLICTS),
+        Reply::Array(all) => assert_eq!(all.len(), limit),
         other => panic!("{other:?}"),
     }
 }

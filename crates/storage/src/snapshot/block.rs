@@ -98,6 +98,11 @@ pub(super) fn is_file_header(
     }
 }
 
+/// The index that a file's header claims. `is_file_header` checks it.
+pub(super) fn index_in_file_header(bytes: &[u8]) -> Option<LogIndex> {
+    bytes.first_chunk::<FILE_HEADER_BYTES>().map(|bytes| LogIndex(u64::from_le_bytes(array(bytes, 16))))
+}
+
 pub(super) fn encode_block_header(
     header: &BlockHeader,
     salt: FileSalt,

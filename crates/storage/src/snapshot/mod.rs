@@ -9,22 +9,28 @@
 //! * [`Base`] lets it leave out the slots that have not changed since the last full snapshot.
 //! * [`read`] verifies every byte. [`visit_slots`] does so with one piece in memory at a time.
 //! * [`SlotPieces`] and [`SlotAssembler`] split and reassemble single slots.
-//! * [`Partial`] persists the slots received so far, so that a restarted receiver requests only the
-//!   rest.
+//! * A receiver checks each slot with [`SlotChecker`], and appends it to a [`Partial`].
+//!   [`Completion`] turns that into a snapshot file, and [`SnapshotLoader`] turns the file into a
+//!   shard.
 //!
 //! Invariant: every slot that this module returns matches its expected digest. The tables are
 //! opaque here; `node` defines them.
 
 mod base;
 mod block;
+mod completion;
+mod loader;
 mod partial;
 mod pieces;
 mod reader;
+mod stored_pieces;
 mod writer;
 
 pub use base::Base;
+pub use completion::{Completion, Received};
+pub use loader::SnapshotLoader;
 pub use partial::Partial;
-pub use pieces::{AssembleError, SlotAssembler, SlotPiece, SlotPieces};
+pub use pieces::{AssembleError, SlotAssembler, SlotChecker, SlotPiece, SlotPieces};
 pub use reader::{Snapshot, read, visit_slots};
 pub use writer::SnapshotWriter;
 

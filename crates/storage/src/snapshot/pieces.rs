@@ -7,7 +7,7 @@
 //! Invariant: the same content is always split in the same way, so its pieces are identical on
 //! every node.
 
-use crate::state::{ItemError, LeftOut, Record, SlotState, decode_record, encode_record_sharing};
+use crate::state::{ItemError, LazyFree, LeftOut, Record, SlotState, decode_record, encode_record_sharing};
 use bytes::{Bytes, BytesMut};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
@@ -138,8 +138,6 @@ pub enum AssembleError {
     Malformed,
     /// One of its records cannot be decoded.
     Item(ItemError),
-    /// The slot exceeds its size limit.
-    TooLarge,
     /// The slot does not match its expected digest.
     OtherDigest,
 }
@@ -150,7 +148,6 @@ impl fmt::Display for AssembleError {
             AssembleError::OutOfOrder => f.write_str("a missing or repeated piece"),
             AssembleError::Malformed => f.write_str("a malformed piece"),
             AssembleError::Item(error) => error.fmt(f),
-            AssembleError::TooLarge => f.write_str("too much data"),
             AssembleError::OtherDigest => f.write_str("content that does not match its digest"),
         }
     }
@@ -217,31 +214,64 @@ impl SlotBuilder {
     }
 }
 
-/// Reassembles one slot from its pieces, in order, up to a size limit.
+/// Checks the pieces of one slot, in order, and keeps only the item that is being decoded.
+pub struct SlotChecker {
+    builder: SlotBuilder,
+    digest: u128,
+}
+
+impl SlotChecker {
+    /// For the pieces of this slot.
+    pub fn new(slot: Slot) -> Self {
+        SlotChecker { builder: SlotBuilder::new(slot), digest: 0 }
+    }
+
+    /// The slot that it checks.
+    pub fn slot(&self) -> Slot {
+        self.builder.slot
+    }
+
+    /// Checks the next piece. Returns the slot's digest after the last one. A collection of several
+    /// pieces takes long to free, and goes to `remains`.
+    ///
+    /// # Errors
+    /// [`AssembleError`]. The checker must then be discarded.
+    pub fn push(&mut self, piece: &SlotPiece, remains: &mut LazyFree) -> Result<Option<u128>, AssembleError> {
+        let whole = self.builder.push(piece.number, piece.last, &piece.data)?;
+        let finished = whole.unwrap_or_else(|| self.builder.take_finished());
+        self.digest = self.digest.wrapping_add(finished.digest());
+        if piece.number > 0 {
+            for (_, item) in finished.iter() {
+                remains.take_value(item.value);
+            }
+        }
+        Ok(piece.last.then_some(self.digest))
+    }
+
+    /// The item that is being decoded, so that it can be freed incrementally.
+    pub fn into_slot(self) -> Arc<SlotState> {
+        Arc::new(self.builder.state)
+    }
+}
+
+/// Reassembles one slot from its pieces, in order.
 pub struct SlotAssembler {
     builder: SlotBuilder,
     digest: u128,
-    bytes_left: u64,
 }
 
 impl SlotAssembler {
-    /// For a slot with this digest and at most `max_bytes` of pieces.
-    pub fn new(slot: Slot, digest: u128, max_bytes: u64) -> Self {
-        SlotAssembler { builder: SlotBuilder::new(slot), digest, bytes_left: max_bytes }
+    /// For a slot with this digest.
+    pub fn new(slot: Slot, digest: u128) -> Self {
+        SlotAssembler { builder: SlotBuilder::new(slot), digest }
     }
 
     /// Adds the next piece. Returns the slot after the last one.
     ///
     /// # Errors
     /// [`AssembleError`]. The assembler must then be discarded.
-    pub fn push(
-        &mut self,
-        number: u32,
-        last: bool,
-        data: &Bytes,
-    ) -> Result<Option<SlotState>, AssembleError> {
-        self.bytes_left = self.bytes_left.checked_sub(data.len() as u64).ok_or(AssembleError::TooLarge)?;
-        let state = self.builder.push(number, last, data)?;
+    pub fn push(&mut self, piece: &SlotPiece) -> Result<Option<SlotState>, AssembleError> {
+        let state = self.builder.push(piece.number, piece.last, &piece.data)?;
         if state.as_ref().is_some_and(|state| state.digest() != self.digest) {
             return Err(AssembleError::OtherDigest);
         }
@@ -272,10 +302,10 @@ mod tests {
     }
 
     fn assemble(slot: Slot, digest: u128, pieces: &[SlotPiece]) -> Result<Option<SlotState>, AssembleError> {
-        let mut assembler = SlotAssembler::new(slot, digest, u64::MAX);
+        let mut assembler = SlotAssembler::new(slot, digest);
         let mut whole = None;
         for piece in pieces {
-            whole = assembler.push(piece.number, piece.last, &piece.data)?;
+            whole = assembler.push(piece)?;
         }
         Ok(whole)
     }
@@ -403,10 +433,9 @@ mod tests {
         assert_eq!(error(assemble(slot, digest, &twice)), AssembleError::Malformed);
         let cut = [SlotPiece { number: 0, last: true, data: pieces[0].data.slice(..100) }];
         assert_eq!(error(assemble(slot, digest, &cut)), AssembleError::Item(ItemError::Length));
-        let mut bounded = SlotAssembler::new(slot, digest, 1000);
-        assert_eq!(bounded.push(0, false, &pieces[0].data).err(), Some(AssembleError::TooLarge));
-        let mut ended = SlotAssembler::new(slot, 0, 1000);
-        assert!(ended.push(0, true, &Bytes::from_static(&[0; 8])).expect("an empty slot").is_some());
-        assert_eq!(ended.push(1, true, &Bytes::new()).err(), Some(AssembleError::OutOfOrder));
+        let mut ended = SlotAssembler::new(slot, 0);
+        let empty = SlotPiece { number: 0, last: true, data: Bytes::from_static(&[0; 8]) };
+        assert!(ended.push(&empty).expect("an empty slot").is_some());
+        assert_eq!(ended.push(&SlotPiece { number: 1, ..empty }).err(), Some(AssembleError::OutOfOrder));
     }
 }

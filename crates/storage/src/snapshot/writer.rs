@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::vec;
 
 /// Bytes between fsyncs. Small fsyncs avoid stalling the WAL.
-const SYNC_EVERY_BYTES: usize = 1024 * 1024;
+pub(super) const SYNC_EVERY_BYTES: usize = 1024 * 1024;
 
 /// The content of the last block.
 #[derive(Debug, Serialize, Deserialize)]
@@ -102,6 +102,14 @@ impl SnapshotWriter {
             ended: false,
             lazy_free: LazyFree::default(),
         }
+    }
+
+    /// Continues a temporary file that has the header and the other slots up to `offset`. `digests`
+    /// has all slots.
+    pub(super) fn behind(mut self, offset: u64, digests: Vec<(Slot, u128)>) -> Self {
+        self.offset = offset;
+        self.footer.slots = digests;
+        self
     }
 
     /// The log position of the snapshot.

@@ -4,9 +4,9 @@
 //! takes seconds for millions of keys, so a running node does it in steps.
 
 use super::shared_names::can_share;
-use super::{Blob, ShardState, SlotState};
+use super::{Blob, LazyFree, ShardState, SlotState};
 use proto::ids::Slot;
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// One step visits about this many items.
@@ -54,32 +54,47 @@ impl ShardState {
 #[derive(Debug)]
 pub struct ShardLoader {
     state: ShardState,
-    remaining: BTreeMap<Slot, Arc<SlotState>>,
+    remaining: VecDeque<(Slot, Arc<SlotState>)>,
     /// The next position in the first remaining slot.
     position: u64,
 }
 
 impl ShardLoader {
-    /// The slots must be consecutive. `None` if there are none.
-    pub fn new(slots: BTreeMap<Slot, Arc<SlotState>>) -> Option<ShardLoader> {
-        let state = ShardState::new(*slots.keys().next()?, slots.len() as u16);
-        Some(ShardLoader { state, remaining: slots, position: 0 })
+    /// Begins an empty shard with `count` slots from `first` on.
+    pub fn new(first: Slot, count: u16) -> ShardLoader {
+        ShardLoader { state: ShardState::new(first, count), remaining: VecDeque::new(), position: 0 }
+    }
+
+    /// Queues the content of a slot that is still empty.
+    pub fn add(&mut self, slot: Slot, content: Arc<SlotState>) {
+        self.remaining.push_back((slot, content));
     }
 
     /// Does a limited amount of work. Returns whether any is left.
     pub fn step(&mut self) -> bool {
         let mut items = 0;
-        while items < ITEMS_PER_STEP {
-            let Some(mut first) = self.remaining.first_entry() else { return false };
-            let slot = *first.key();
-            let from = std::mem::take(&mut self.position);
-            items += first.get().len();
-            match self.state.index_items(slot, first.get_mut(), from) {
-                Some(next) => self.position = next,
-                None => drop(self.state.exchange_slot(self.state.index(slot), first.remove())),
+        while items < ITEMS_PER_STEP
+            && let Some((slot, mut content)) = self.remaining.pop_front()
+        {
+            items += content.len();
+            match self.state.index_items(slot, &mut content, std::mem::take(&mut self.position)) {
+                Some(next) => {
+                    self.position = next;
+                    self.remaining.push_front((slot, content));
+                }
+                None => drop(self.state.exchange_slot(self.state.index(slot), content)),
             }
         }
-        true
+        !self.remaining.is_empty()
+    }
+
+    /// Gives up. Returns the memory to free.
+    pub fn into_lazy_free(self) -> LazyFree {
+        let mut remains = self.state.into_lazy_free();
+        for (_, content) in self.remaining {
+            remains.take_slot(content);
+        }
+        remains
     }
 
     /// Does the remaining steps, and returns the shard.
@@ -104,8 +119,9 @@ mod tests {
             let item = Item::new(Item::string(b"v", Timestamp(1)).value, Timestamp(1), Some(5));
             content.put(format!("{{tag}}{number}").as_bytes(), item);
         }
-        let mut loader = ShardLoader::new([(slot_of(b"tag"), Arc::new(content))].into()).unwrap();
-        assert_eq!(std::iter::repeat_with(|| loader.step()).take_while(|is_left| *is_left).count(), 4);
+        let mut loader = ShardLoader::new(slot_of(b"tag"), 1);
+        loader.add(slot_of(b"tag"), Arc::new(content));
+        assert_eq!(std::iter::repeat_with(|| loader.step()).take_while(|is_left| *is_left).count(), 3);
         let mut state = loader.finish();
         state.advance(Timestamp::from_wall_ms(6));
         assert_eq!(state.overdue_len(), count);

@@ -7,6 +7,7 @@
 use crate::faulty_disk::FaultyDisk;
 use crate::identity::sample;
 use crate::log_crashes::{append, entries, owner};
+use crate::received_snapshots::{append_slots, count_stored};
 use crate::snapshot_deltas::{assert_reads_as, with_key, writer};
 use crate::snapshots::{point, slots, write_all};
 use bytes::Bytes;
@@ -15,7 +16,7 @@ use std::fmt::Write as _;
 use storage::disk::{self, Disk};
 use storage::identity::{self, IDENTITY_FILE};
 use storage::log::{HardState, Log, Record, RecoveredGroup, SegmentSizes};
-use storage::snapshot::{Base, Partial, SlotPieces, SnapshotWriter, read};
+use storage::snapshot::{Base, Partial, SnapshotWriter, read};
 
 const SIZES: SegmentSizes = SegmentSizes { first_bytes: 16 << 10, largest_bytes: 16 << 10 };
 const ROW_BYTES: usize = 32;
@@ -165,13 +166,8 @@ fn snapshot_version_1_matches_its_fixture() {
         SnapshotWriter::new(GroupId(5), point(44), slots.clone(), Bytes::from_static(b"tables")),
         1,
     );
-    let (mut partial, ops) = Partial::begin(GroupId(5));
-    disk::run(&mut disk, &ops).expect("run");
-    for (slot, state) in &slots[..3] {
-        for piece in SlotPieces::new(state.clone()) {
-            disk::run(&mut disk, &partial.append(*slot, piece)).expect("run");
-        }
-    }
+    disk::run(&mut disk, &append_slots(&mut Partial::new(GroupId(5), LogIndex(0)), &slots[..3]))
+        .expect("run");
     let mut disk = compared(&mut disk, SNAPSHOT_1);
     let found = read(&mut disk, GroupId(5), LogIndex(44)).expect("read");
     assert_eq!((found.point, &found.tables[..]), (point(44), &b"tables"[..]));
@@ -180,8 +176,19 @@ fn snapshot_version_1_matches_its_fixture() {
         pairs.clone().all(|(found, written)| found.0 == written.0 && found.1.digest() == written.1.digest())
     );
     assert_eq!(found.slots.len(), slots.len());
-    let (_, kept) = Partial::recover(&mut disk, GroupId(5)).expect("read").expect("a file");
-    assert_eq!(kept.len(), 3);
+    let partial = Partial::recover(&mut disk, GroupId(5)).expect("read").expect("a file");
+    assert_eq!(count_stored(&partial, &slots), 3);
+}
+
+#[test]
+fn a_partial_file_with_an_index_matches_its_fixture() {
+    let mut disk = FaultyDisk::default();
+    let slots = slots(6, 40, 3);
+    disk::run(&mut disk, &append_slots(&mut Partial::new(GroupId(5), LogIndex(44)), &slots[..3]))
+        .expect("run");
+    let mut disk = compared(&mut disk, fixtures!("snapshot-1-indexed" / "incoming-5.part"));
+    let partial = Partial::recover(&mut disk, GroupId(5)).expect("read").expect("a file");
+    assert_eq!(count_stored(&partial, &slots), 3);
 }
 
 #[test]

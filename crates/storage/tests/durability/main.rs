@@ -13,5 +13,6 @@ mod log_damage;
 mod log_deferred;
 mod log_end;
 mod log_reuse;
+mod received_snapshots;
 mod snapshot_deltas;
 mod snapshots;

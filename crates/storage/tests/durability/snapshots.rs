@@ -1,4 +1,4 @@
-//! Complete and partially received snapshot files on a faulty disk.
+//! Snapshot files on a faulty disk.
 
 use crate::faulty_disk::{FaultyDisk, PowerLoss};
 use bytes::Bytes;
@@ -11,9 +11,7 @@ use seeded::Random;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use storage::disk::{self, Disk, DiskOp};
-use storage::snapshot::{
-    self, Partial, SlotPiece, SlotPieces, SnapshotError, SnapshotWriter, file_name, read, remove_stale,
-};
+use storage::snapshot::{self, SnapshotError, SnapshotWriter, file_name, read, remove_stale};
 use storage::state::{Blob, Collection, Item, List, ListEnd, SlotState};
 
 pub(crate) type Slots = Vec<(Slot, Arc<SlotState>)>;
@@ -157,53 +155,6 @@ fn only_stale_files_are_removed() {
     disk::run(&mut disk, &writer.abandon()).expect("run");
     disk::run(&mut disk, &snapshot::remove_ops(GROUP, LogIndex(45))).expect("run");
     assert_eq!(disk.list().expect("list"), ["identity", "incoming-5.part"]);
-}
-
-#[test]
-fn complete_slots_of_a_partial_snapshot_survive_a_crash() {
-    let mut kept_some = 0;
-    let mut kept_all = 0;
-    for seed in 0..300 {
-        let mut rng = Random::new(seed);
-        let mut disk = FaultyDisk::default();
-        assert!(Partial::recover(&mut disk, GROUP).expect("read").is_none());
-        let slots = slots(40, 4000, seed);
-        let (mut partial, mut ops) = Partial::begin(GROUP);
-        ops.push(DiskOp::SyncDir);
-        for (slot, state) in &slots {
-            for piece in SlotPieces::new(state.clone()) {
-                ops.extend(partial.append(*slot, piece));
-            }
-        }
-        let run = rng.below(ops.len() as u64 + 1) as usize;
-        disk::run(&mut disk, &ops[..run]).expect("a healthy disk");
-        match rng.below(3) {
-            0 => {}
-            1 => disk.cut_power(&mut rng, PowerLoss::Torn),
-            _ => disk.cut_power(&mut rng, PowerLoss::Kept),
-        }
-        let Some((mut partial, kept)) = Partial::recover(&mut disk, GROUP).expect("read") else { continue };
-        kept_some += u64::from(!kept.is_empty());
-        for ((slot, state), (was_slot, was)) in kept.iter().zip(&slots) {
-            assert_eq!((slot, state.digest()), (was_slot, was.digest()), "seed {seed}");
-        }
-        // It continues from there, and another crash loses nothing of either part.
-        for (slot, state) in &slots[kept.len()..] {
-            // An interrupted slot restarts at the same offset.
-            let pieces: Vec<SlotPiece> = SlotPieces::new(state.clone()).collect();
-            let begun = SlotPiece { last: false, ..pieces[0].clone() };
-            for piece in std::iter::once(begun).chain(pieces) {
-                disk::run(&mut disk, &partial.append(*slot, piece)).expect("a healthy disk");
-            }
-        }
-        let (again, kept) = Partial::recover(&mut disk, GROUP).expect("read").expect("a file");
-        assert_eq!(again.bytes(), partial.bytes());
-        assert_eq!(digests(&kept.into_iter().collect::<Slots>()), digests(&slots), "seed {seed}");
-        kept_all += 1;
-        disk::run(&mut disk, &Partial::remove(GROUP)).expect("removed");
-        assert!(disk.list().expect("list").is_empty());
-    }
-    assert!(kept_some > 50 && kept_all > 100, "{kept_some} {kept_all}");
 }
 
 #[test]

@@ -114,7 +114,7 @@ impl Tentative {
     /// longer need to wait for them.
     pub fn closed_origin_watermarks(&self, ctx: &TentativeContext<'_>) -> Vec<Watermark> {
         let data_dir_number = self.origin.incarnation;
-        if data_dir_number == 1 || ctx.groups.is_any_rebuilding() {
+        if data_dir_number == 1 || !ctx.groups.all_have_state() {
             return Vec::new();
         }
         let at = ctx.groups.shards().map(|shard| shard.last()).max().unwrap_or_default();
@@ -148,6 +148,11 @@ impl Tentative {
                 shard.holdings.cover(origin, self.watermarks.newest_of(origin) + 64);
             }
         }
+        self.request_missed(ctx, id);
+    }
+
+    /// Asks the other replicas for the writes that arrived while the local one had no state.
+    pub fn request_missed(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let peers: Vec<NodeId> = ctx.outbox.reachable().collect();
         for peer in peers.into_iter().filter(|peer| ctx.facts.routing.replicas(id).contains(peer)) {
             self.report_missing(ctx, peer, id);

@@ -10,6 +10,7 @@ use crate::stable::StableReads;
 use consensus::View;
 use group::leader::LeaderState;
 use group::rebuild::RebuildingReplicas;
+use group::reload::ReloadingReplicas;
 use group::snapshots::Snapshots;
 use group::{Group, Replicas};
 use maps::{GroupMap, GroupSet};
@@ -116,6 +117,7 @@ impl TentativeContext<'_> {
 pub struct Groups<'a> {
     running: &'a mut GroupMap<Group>,
     rebuilding: &'a RebuildingReplicas,
+    reloading: &'a ReloadingReplicas,
 }
 
 impl<'a> Groups<'a> {
@@ -123,18 +125,18 @@ impl<'a> Groups<'a> {
     /// holds a group.
     #[inline]
     pub fn split(replicas: &'a mut Replicas) -> (Groups<'a>, &'a mut GroupSet) {
-        let Replicas { groups, rebuilding, dirty } = replicas;
-        (Groups { running: groups, rebuilding }, dirty)
+        let Replicas { groups, rebuilding, reloading, dirty } = replicas;
+        (Groups { running: groups, rebuilding, reloading }, dirty)
     }
 
-    /// Whether the group's local replica is being rebuilt.
-    pub(super) fn is_rebuilding(&self, id: GroupId) -> bool {
-        self.rebuilding.contains(id)
+    /// See [`Replicas::awaits_state`].
+    pub(super) fn awaits_state(&self, id: GroupId) -> bool {
+        self.rebuilding.contains(id) || self.reloading.contains(id)
     }
 
-    /// Whether any local replica is being rebuilt.
-    pub(super) fn is_any_rebuilding(&self) -> bool {
-        !self.rebuilding.is_empty()
+    /// See [`Replicas::all_have_state`].
+    pub(super) fn all_have_state(&self) -> bool {
+        self.rebuilding.is_empty() && self.reloading.is_empty()
     }
 
     /// The state of a shard that this node replicates.

@@ -57,7 +57,7 @@ impl Tentative {
     pub(super) fn resume_leaving(&mut self, ctx: &TentativeContext<'_>, id: GroupId) {
         if id.shard().is_some()
             && ctx.facts.routing.group_leader(id).is_some()
-            && !ctx.groups.is_rebuilding(id)
+            && !ctx.groups.awaits_state(id)
         {
             self.shards.get_or_insert_with(id, Default::default);
         }
@@ -176,5 +176,5 @@ impl Tentative {
 }
 
 fn is_left_behind(ctx: &TentativeContext<'_>, id: GroupId) -> bool {
-    ctx.groups.shard(id).is_none() && !ctx.groups.is_rebuilding(id)
+    ctx.groups.shard(id).is_none() && !ctx.groups.awaits_state(id)
 }

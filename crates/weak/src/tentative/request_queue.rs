@@ -123,8 +123,7 @@ impl Waiting {
 impl Tentative {
     /// Handles a causal or eventual request.
     pub fn weak_request(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, mut request: WeakRequest) {
-        // While a quarantined replica is rebuilt, `shards` has its tentative writes, but its group
-        // is gone.
+        // A replica that awaits its state has tentative writes in `shards`, but no group.
         let is_here = ctx.groups.shard(id).is_some();
         let shard = if is_here { self.shards.get_mut(&id) } else { None };
         let why = match shard {
@@ -134,7 +133,7 @@ impl Tentative {
             None if request.coordinator.node() == ctx.outbox.me()
                 && !ctx.facts.routing.replicas(id).contains(&ctx.outbox.me())
                 && matches!(request.what, Weak::Write { .. })
-                && !ctx.groups.is_rebuilding(id) =>
+                && !ctx.groups.awaits_state(id) =>
             {
                 return self.keep_hint(ctx, id, &request);
             }

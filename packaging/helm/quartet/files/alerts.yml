@@ -216,7 +216,7 @@ groups:
               job="quartet",
               kind!~"shard_quorum_lost|no_leader|quorum_at_risk|under_replicated|mixed_versions",
               kind!~"causal_unprotected|migrating|leaders_spread|upgrade_held|upgrade_not_held",
-              kind!~"workers_unused|writes_lost|memory_unlimited|slow_command|long_wait",
+              kind!~"workers_unused|writes_lost|memory_unlimited|slow_command|long_wait|order_costly",
               kind!~"node_avoided|disk_slower|connections_high|slow_reader|requests_failing",
               kind!~"handshakes_failing|writes_unresolved|replicas_diverged|node_restarting",
               kind!~"archiver_awaited|connections_full|disk_slow|leases_refused|clock_may_stop",

@@ -1,5 +1,6 @@
 //! A node keeps its resident memory near the size of its data. `benches/compare limit` measures it.
 
+mod catch_up;
 mod default_limit;
 mod resident;
 

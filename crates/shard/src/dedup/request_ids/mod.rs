@@ -1,7 +1,8 @@
 //! The request IDs that a shard has applied, so that a client can retry a write through any node.
 //!
-//! For each client the table has a *window*: its highest `MAX_REPLIES_PER_CLIENT` numbers. A client
-//! stays until it has been idle for `IDEMPOTENT_REPLY_RETENTION_MS`. An ID outlives its reply:
+//! For each client the table has a *window*: its highest numbers, up to `MAX_REPLIES_PER_CLIENT`
+//! times the shard's scale. A client stays until it has been idle for
+//! `IDEMPOTENT_REPLY_RETENTION_MS`. An ID outlives its reply:
 //!
 //! 1. Over the quota, the oldest replies are dropped. Their numbers stay in the windows.
 //! 2. If the windows need half of the quota, the longest idle clients are replaced by a filter.
@@ -24,6 +25,7 @@ use crate::limits::{IDEMPOTENT_REPLY_RETENTION_MS, MAX_REPLIES_PER_CLIENT, MAX_R
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
+use proto::limit_scale::LimitScale;
 use proto::log::entry::{ClientRequestId, Fingerprint};
 use proto::peer::quota::Quota;
 use proto::request::error::{ErrorKind, Failure};
@@ -77,6 +79,8 @@ pub struct RequestIds {
     #[serde(skip)]
     seed: u64,
     #[serde(skip)]
+    scale: LimitScale,
+    #[serde(skip)]
     filter: Filter,
     /// The IDs that have left the table during this entry, with a time by which each was used.
     #[serde(skip)]
@@ -114,7 +118,7 @@ struct Client {
     last: Timestamp,
     /// The numbers in the window that have no reply, in ascending order.
     #[serde(skip)]
-    dropped: Vec<u64>,
+    dropped: VecDeque<u64>,
     #[serde(skip)]
     fingerprints: Fingerprints,
 }
@@ -149,6 +153,11 @@ impl Client {
         self.replies.len() + self.dropped.len()
     }
 
+    fn count_above(&self, number: u64) -> usize {
+        let replies = self.replies.partition_point(|(other, _)| *other <= number);
+        self.len() - replies - self.dropped.partition_point(|other| *other <= number)
+    }
+
     fn has(&self, number: u64) -> bool {
         self.place_of(number).is_ok() || self.dropped.binary_search(&number).is_ok()
     }
@@ -156,12 +165,21 @@ impl Client {
     /// Whether both lists ascend, and no number is in both.
     fn is_ordered(&self) -> bool {
         self.replies.iter().is_sorted_by(|one, next| one.0 < next.0)
-            && self.dropped.is_sorted_by(|one, next| one < next)
+            && self.dropped.iter().is_sorted_by(|one, next| one < next)
             && self.dropped.iter().all(|number| self.place_of(*number).is_err())
     }
 }
 
 impl RequestIds {
+    /// Sets the factor for the limits of one client. Replicas must do so at the same entry.
+    pub(crate) fn set_scale(&mut self, scale: LimitScale) {
+        self.scale = scale;
+    }
+
+    fn window(&self) -> usize {
+        self.scale.times(MAX_REPLIES_PER_CLIENT)
+    }
+
     /// Looks up an ID.
     pub(crate) fn state_of(&self, id: &ClientRequestId) -> IdState<'_> {
         let client = self.clients.get(&*id.client);
@@ -236,12 +254,11 @@ impl RequestIds {
                 || self.filter.bytes() + writes * FILTER_BYTES_PER_WRITE > quota.filter_bytes / 2);
         // The window passes a number only if more than a window of numbers are higher.
         let higher = earlier.range(id..).take_while(|other| other.client == id.client);
-        let stored = self.clients.get(&*id.client).into_iter().flat_map(Client::numbers);
-        let higher = higher.map(|other| other.number).chain(stored.filter(|number| *number > id.number));
+        let stored = self.clients.get(&*id.client).map_or(0, |client| client.count_above(id.number));
         self.state_of(id) == IdState::New
             && !earlier.contains(id)
             && !may_shorten
-            && higher.take(MAX_REPLIES_PER_CLIENT + 1).count() <= MAX_REPLIES_PER_CLIENT
+            && stored + higher.take(self.window() + 1).count() <= self.window()
     }
 
     /// Records the outcome of an idempotent write at commit timestamp `at`.
@@ -341,15 +358,15 @@ impl RequestIds {
 
     /// Enforces the limits for one client.
     fn trim(&mut self, name: &Bytes, client: &mut Client) {
-        while client.reply_bytes > MAX_REPLY_BYTES_PER_CLIENT && client.replies.len() > 1 {
+        while client.reply_bytes > self.scale.times(MAX_REPLY_BYTES_PER_CLIENT) && client.replies.len() > 1 {
             self.drop_reply(name, client, 0);
         }
-        while client.len() > MAX_REPLIES_PER_CLIENT || self.is_legacy() && !client.dropped.is_empty() {
-            let first_dropped = client.dropped.first();
+        while client.len() > self.window() || self.is_legacy() && !client.dropped.is_empty() {
+            let first_dropped = client.dropped.front();
             if client.replies.front().is_some_and(|(first, _)| first_dropped.is_none_or(|it| first < it)) {
                 self.drop_reply(name, client, 0);
             }
-            let lowest = client.dropped.remove(0);
+            let lowest = client.dropped.pop_front().expect("the lowest number has no reply");
             client.fingerprints.remove(lowest);
             client.kept_from = client.kept_from.max(lowest.saturating_add(1));
             self.depart(name, lowest, client.last);
@@ -511,7 +528,7 @@ impl RequestIds {
     /// What a snapshot needs beside the serialized fields and the filter; `None` without a quota.
     pub(crate) fn stored_windows(&self) -> Option<StoredWindows> {
         let quota = self.quota?;
-        let mut lists: Vec<_> = self.clients.values().map(|client| client.dropped.clone()).collect();
+        let mut lists: Vec<_> = self.clients.values().map(|client| client.dropped.clone().into()).collect();
         if self.fingerprint_bytes > 0 {
             lists.extend(self.clients.values().map(|client| client.fingerprints.stored()));
         }
@@ -526,7 +543,7 @@ impl RequestIds {
             }
             let mut lists = lists.into_iter();
             for (client, dropped) in self.clients.values_mut().zip(&mut lists) {
-                client.dropped = dropped;
+                client.dropped = dropped.into();
             }
             for (client, stored) in self.clients.values_mut().zip(lists) {
                 match Fingerprints::restore(&stored) {
@@ -603,8 +620,8 @@ impl RequestIds {
         let mut numbers = 0;
         for (name, client) in &self.clients {
             assert!(self.by_age.contains(&(client.last, name.clone())), "a client would never be dropped");
-            assert!(client.len() <= MAX_REPLIES_PER_CLIENT, "a client's window is too wide");
-            assert!(client.dropped.is_sorted(), "a client's numbers are out of order");
+            assert!(client.len() <= self.window(), "a client's window is too wide");
+            assert!(client.dropped.iter().is_sorted(), "a client's numbers are out of order");
             assert!(
                 client.fingerprints.numbers().all(|it| client.has(it)),
                 "a fingerprint outlives its number"

@@ -3,9 +3,11 @@
 use super::elements::{Element, text_of};
 use crate::clients::call::Call;
 use crate::world::random::Random;
+use proto::limit_scale::LimitScale;
 use proto::log::entry::ClientRequestId;
 use proto::request::level::Level;
 use proto::values::slots::slot_of;
+use shard::limits::MAX_REPLIES_PER_CLIENT;
 use std::collections::BTreeMap;
 
 /// The name of the client that reuses request IDs, and how many numbers it takes for one.
@@ -35,6 +37,7 @@ impl ValueType {
 /// The source of all commands, levels and request IDs.
 pub(super) struct Source {
     ttl_ms: u64,
+    scale: LimitScale,
     pub(super) random: Random,
     last_number: u64,
     last_element: Element,
@@ -42,8 +45,15 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn new(ttl_ms: u64, random: Random) -> Source {
-        Source { ttl_ms, random, last_number: 0, last_element: 0, sent: BTreeMap::new() }
+    pub(super) fn new(ttl_ms: u64, scale: LimitScale, random: Random) -> Source {
+        Source { ttl_ms, scale, random, last_number: 0, last_element: 0, sent: BTreeMap::new() }
+    }
+
+    /// The size of a client's window of request IDs. Filling that of a shard with the current rules
+    /// takes long, so this is mostly that of the earlier ones.
+    pub(super) fn window(&self) -> usize {
+        let scale = if self.last_number.is_multiple_of(8) { self.scale } else { LimitScale::default() };
+        scale.times(MAX_REPLIES_PER_CLIENT)
     }
 
     /// A new number for a key or a request ID.

@@ -22,6 +22,7 @@ use client::{OfflineClient, Requests};
 use commands::Source;
 use private::PrivateKeys;
 use proto::ids::GroupId;
+use proto::limit_scale::LimitScale;
 use proto::values::slots::slot_of;
 use shared::SharedKeys;
 use std::cell::{Cell, RefCell};
@@ -114,7 +115,11 @@ impl World {
         let Some(params) = self.params.offline else { return };
         let all = Rc::new(OfflineClients {
             params,
-            source: RefCell::new(Source::new(params.ttl_ms(), self.random.fork("offline", 0))),
+            source: RefCell::new(Source::new(
+                params.ttl_ms(),
+                LimitScale::of_shards(self.params.shards as usize),
+                self.random.fork("offline", 0),
+            )),
             private: RefCell::new(PrivateKeys::new(self.nodes())),
             shared: RefCell::default(),
             requests: RefCell::default(),

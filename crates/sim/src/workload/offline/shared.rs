@@ -18,7 +18,6 @@ use proto::ids::GroupId;
 use proto::log::tentative::Origin;
 use proto::request::level::Level;
 use proto::values::reply::Reply;
-use shard::limits::MAX_REPLIES_PER_CLIENT;
 use std::cell::RefMut;
 use std::collections::BTreeSet;
 
@@ -178,7 +177,7 @@ impl SharedKeys {
             return vec![call.at(source.any_level())];
         }
         let later = Call::new(format!("INCR later{key}"));
-        (0..=MAX_REPLIES_PER_CLIENT).map(|_| later.clone().with_id(source.new_id(&key))).collect()
+        (0..=source.window()).map(|_| later.clone().with_id(source.new_id(&key))).collect()
     }
 
     /// Notes the renewals whose verdicts a node has learned, when no clock is past `latest_ms`.

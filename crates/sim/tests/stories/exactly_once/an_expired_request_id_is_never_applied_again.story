@@ -1,7 +1,7 @@
-# The dedup table keeps each client's newest 64 replies. An older request ID gets EXPIRED and is not
-# applied again.
+# With 32 shards, the dedup table keeps each client's newest 64 replies. An older request ID gets
+# EXPIRED and is not applied again.
 # Failure: the counter is 81.
-nodes 3
+nodes 3 shards=32
 count 1 n carol from=1 to=80
 1: GET n
 2: WITH n linearizable ID "carol:80" DO INCR n

@@ -2,7 +2,7 @@
 //! deferred. One that is too large for a frame to another node becomes a parcel (`parcels`).
 
 use super::{Outbox, weight_bytes};
-use crate::limits::MAX_FORWARDED_REPLY_BYTES;
+use crate::limits::{MAX_FORWARDED_REPLY_BYTES, MAX_REPLY_BYTES};
 use crate::network::ReplyRoom;
 use crate::network::parcels::{Offered, reply_bytes};
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
@@ -168,7 +168,7 @@ impl Outbox {
             return;
         }
         if self.chunk_bytes_for(bytes).is_some() {
-            replace_oversized_reply(message);
+            replace_oversized_reply(message, self.version);
             self.offered.offer_if_large(to, message);
         }
         if !matches!(message, Message::Parcel(..)) && self.reaches(to.node()) {
@@ -233,18 +233,23 @@ impl Outbox {
 }
 
 /// Replaces a reply above the limit by an error.
-fn replace_oversized_reply(message: &mut Message) {
+fn replace_oversized_reply(message: &mut Message, version: u8) {
     let is_read = matches!(message, Message::ReadReply { .. });
+    let limit_bytes = if is_read && version >= Versions::EXACT_REPLIES {
+        MAX_REPLY_BYTES
+    } else {
+        MAX_FORWARDED_REPLY_BYTES
+    };
     if let Message::WriteReply { outcome, .. }
     | Message::ReadReply { outcome, .. }
     | Message::TwoPhase { step: TwoPhaseStep::Answered { outcome: Some(outcome), .. }, .. } = message
         && let Outcome::Done { reply, .. } = outcome
-        && reply.weight_bytes() > MAX_FORWARDED_REPLY_BYTES
+        && reply.weight_bytes() > limit_bytes
     {
         if is_read {
-            *reply = Reply::too_large(MAX_FORWARDED_REPLY_BYTES);
+            *reply = Reply::too_large(limit_bytes);
         } else {
-            *outcome = Outcome::Failed(Failure::undeliverable(MAX_FORWARDED_REPLY_BYTES));
+            *outcome = Outcome::Failed(Failure::undeliverable(limit_bytes));
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use super::packing::unpack;
 use super::{RENEWAL_INTERVAL, SILENCE};
-use crate::limits::{MAX_FORWARDED_REPLY_BYTES, MAX_PARCELS};
+use crate::limits::{MAX_PARCELS, MAX_REPLY_BYTES};
 use crate::network::Outbox;
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
@@ -96,7 +96,7 @@ impl Arriving {
         let parcel = &mut self.0[at];
         let Chunk { offset, total_bytes, ref bytes } = *chunk;
         parcel.fetched?;
-        let whole = parcel.content.add(offset, bytes, total_bytes, 2 * MAX_FORWARDED_REPLY_BYTES).ok()?;
+        let whole = parcel.content.add(offset, bytes, total_bytes, 2 * MAX_REPLY_BYTES).ok()?;
         for parcel in &mut self.0 {
             if parcel.from.node() == from.node() {
                 parcel.progressed = now;
