@@ -3,7 +3,7 @@
 import json
 import subprocess
 
-from tests.lab import Connection, DevCluster, quartet_binary
+from tests.lab import SHARDS, Connection, DevCluster, quartet_binary
 
 from .expect import holds, same, wait_until
 from .http_client import ask
@@ -36,7 +36,7 @@ def test_the_writes_of_a_pipeline_share_batches(cluster):
     same(written.json, [{"result": 1}] * 300)
     read = post(cluster, ["GET", "http:many:299"], node=1, Consistency="causal", upstash_sync_token=written.headers["upstash-sync-token"])
     same(read.json, {"result": "1"})
-    wait_until(lambda: batched() > before)
+    wait_until(lambda: (batched() > before) == (SHARDS > 1))
 
 
 def test_a_number_keeps_all_its_digits(cluster):
@@ -110,11 +110,13 @@ def test_node_scope_hides_no_key_from_http_or_the_command_line(cluster):
     keys = sorted(f"scope:{number}" for number in range(60))
     post(cluster, [["SET", key, 1] for key in keys], "/pipeline")
     with Connection(cluster.resp(0)) as wire:
+        follower = json.loads(wire.do("QUARTET", "WHERE", keys[0]))["leader"] % 3
+    with Connection(cluster.resp(follower)) as wire:
         wire.do("CONFIG", "SET", "cluster-node-scope", "yes")
         try:
             wait_until(lambda: len(wire.do("KEYS", "scope:*")) < len(keys))
-            same(sorted(post(cluster, ["KEYS", "scope:*"]).json["result"]), keys)
-            exported = subprocess.check_output([quartet_binary(), "export", "--at", cluster.nodes[0]["resp"]], stderr=subprocess.DEVNULL)
+            same(sorted(post(cluster, ["KEYS", "scope:*"], node=follower).json["result"]), keys)
+            exported = subprocess.check_output([quartet_binary(), "export", "--at", cluster.nodes[follower]["resp"]], stderr=subprocess.DEVNULL)
             same(exported.count(b'"scope:'), len(keys))
         finally:
             for node in range(3):

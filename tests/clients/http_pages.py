@@ -4,7 +4,7 @@ import json
 import subprocess
 import time
 
-from tests.lab import Connection
+from tests.lab import SHARDS, Connection
 
 from .expect import holds, same
 from .http_client import ask, key_path
@@ -29,7 +29,7 @@ def test_status_is_json_and_what_the_redis_front_says(cluster):
         other = json.loads(wire.do("QUARTET", "STATUS"))
     for found in (status, other):
         same([node["resp"] for node in found["nodes"]], [node["resp"] for node in cluster.nodes])
-        same(len(found["shards"]), 32)
+        same(len(found["shards"]), SHARDS)
         holds(all(shard["leader"] in (1, 2, 3) for shard in found["shards"]), "every shard has a leader")
     same(sorted(status), sorted(other))
 

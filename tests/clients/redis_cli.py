@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from tests.lab import encode
+from tests.lab import SHARDS, Inconclusive, encode
 
 from .expect import holds, same
 from .topology import node_scope
@@ -61,7 +61,8 @@ def test_benchmark(cluster):
 
 
 def test_benchmark_in_cluster_mode(cluster):
-    # It refuses a cluster with a single primary.
+    if SHARDS == 1:
+        raise Inconclusive("redis-benchmark refuses a cluster with a single primary")
     with node_scope(cluster):
         found = run("redis-benchmark", cluster, 1, "--cluster", "-t", "set,get", "-n", "500", "-c", "6", "-r", "100", "-q", "--csv")
     holds('"SET"' in found and '"GET"' in found, found)

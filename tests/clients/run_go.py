@@ -17,7 +17,7 @@ from tests.lab import TOOLS, Connection, DevCluster, Results, Simple, expect, ru
 
 from .expect import same
 from .tls_cluster import ADMIN_PASSWORD, PASSWORD, TlsCluster
-from .topology import by_slots, slots_of
+from .topology import by_slots, is_even, slots_of
 
 SOURCE = Path(__file__).resolve().with_name("go_redis_sentinel.go")
 JOBS = 40
@@ -64,8 +64,7 @@ def wait_for_spread_leaders(cluster: DevCluster) -> None:
             with admin(cluster, node) as wire:
                 maps.append(by_slots(wire))
         counts = sorted(len(slots_of(ranges)) for ranges in maps[0].values())
-        # 32 shards of 512 slots: 10 or 11 for each node.
-        return all(found == maps[0] for found in maps) and counts == [10 * 512, 11 * 512, 11 * 512]
+        return all(found == maps[0] for found in maps) and is_even(counts)
 
     wait_for("the leaders to spread", are_spread, 60, pause_s=0.5, ignoring=())
 

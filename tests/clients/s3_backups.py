@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import time
 
-from tests.lab import Connection, Node, Simple, attempt, quartet_binary, wait_for
+from tests.lab import SHARDS, Connection, Node, Simple, attempt, quartet_binary, wait_for
 
 from .expect import holds, same
 
@@ -80,8 +80,8 @@ def test_a_bucket_keeps_backups_and_a_cluster_begins_with_one(cluster):
         third, said = backup("--keep", "1")
         same(backups(), [third, "other"])
         # A key that another test has left may expire in between.
-        unchanged = re.search(r"(\d+) of 32 shards unchanged since the previous backup", said)
-        holds(unchanged and int(unchanged[1]) > 16, said)
+        unchanged = re.search(rf"(\d+) of {SHARDS} shards? unchanged since the previous backup", said)
+        holds(SHARDS == 1 or (unchanged and int(unchanged[1]) > SHARDS // 2), said)
         code, whole, said = quartet(environment, "backup", PLACE, "--verify")
         holds(code == 0 and whole.startswith(f"{PLACE}/{third} is intact"), whole + said)
 

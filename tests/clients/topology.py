@@ -4,7 +4,7 @@ import json
 import time
 from contextlib import contextmanager
 
-from tests.lab import Connection
+from tests.lab import SHARDS, Connection
 
 from .expect import holds, same
 
@@ -59,6 +59,11 @@ def owners(ranges_by_node):
     return owner
 
 
+def is_even(counts):
+    """Whether three nodes that lead these numbers of slots differ by at most one shard."""
+    return len(counts) == min(3, SHARDS) and max(counts) - min(counts) <= SLOTS // SHARDS
+
+
 def settled(cluster):
     """The owner of each slot, once all nodes and formats tell the same and leaders are spread: they still move just after the start."""
     deadline = time.monotonic() + 60
@@ -70,8 +75,7 @@ def settled(cluster):
                 wire.do("CLIENT", "SETNAME", "quartet-client")
                 maps += [owners(by_slots(wire)), owners(by_shards(wire)), owners(by_nodes(wire))]
         counts = sorted(list(maps[0].values()).count(node) for node in set(maps[0].values()))
-        # 32 shards of 512 slots: 10 or 11 for each node.
-        if all(found == maps[0] for found in maps) and counts == [10 * 512, 11 * 512, 11 * 512]:
+        if all(found == maps[0] for found in maps) and is_even(counts):
             return maps[0]
         time.sleep(0.5)
     raise AssertionError(f"the nodes do not come to one map with spread leaders; slots by node: {counts}")
@@ -111,7 +115,7 @@ def test_every_slot_has_one_owner_and_leaders_are_spread(cluster):
     owner = settled(cluster)
     same(sorted(owner), list(range(SLOTS)))
     addresses = {(host, port) for host, port, _ in owner.values()}
-    same(addresses, {cluster.resp(node) for node in range(3)})
+    same(len(addresses & {cluster.resp(node) for node in range(3)}), min(3, SHARDS))
 
 
 def test_the_owner_is_the_leader_that_where_names(cluster):

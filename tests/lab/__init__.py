@@ -14,7 +14,7 @@ from .cluster import Cluster, start_cluster
 from .load import repeating
 from .machine import HOST, MIB, ROOT, TOOLS, free_port, is_listening, memory_directory, raise_file_limit, scratch
 from .network import FARTHEST_HOST, Host, Network, round_trip_ms
-from .nodes import DEADLINE_MS, PORT_OPTIONS, DevCluster, Node, quartet_binary
+from .nodes import DEADLINE_MS, PORT_OPTIONS, SHARDS, DevCluster, Node, quartet_binary
 from .processes import Process, attempt, expect_rejection, frozen, output, stdout_of
 from .proxy import Proxy
 from .redis_server import INSTALLED_REDIS, default_redis, start_redis

@@ -28,6 +28,8 @@ DEV_PORT_SPAN = 464
 # The options of `Node.ports`.
 PORT_OPTIONS = ("resp-port", "http-port", "peer-port")
 DEV_ATTEMPTS, DEV_START_LIMIT_S = 5, 120
+# The shards of a `DevCluster` whose options do not name their number.
+SHARDS = int(os.environ.get("TEST_SHARDS", "32"))
 
 
 def quartet_binary() -> Path:
@@ -132,6 +134,8 @@ class DevCluster(ExitStack):
 
     def __init__(self, *options: object, parent: str | None = None, **environment: str) -> None:
         super().__init__()
+        if "TEST_SHARDS" in os.environ and not any(str(option).startswith("--shards") for option in options):
+            options = (*options, "--shards", SHARDS)
         # One of its ports may be taken. It then exits, or leaves out a standalone or Sentinel port.
         for _ in range(DEV_ATTEMPTS):
             with ExitStack() as stack:

@@ -10,12 +10,12 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.lab import DevCluster
+from tests.lab import SHARDS, DevCluster
 
 from .archives import install_python, install_typescript, node_modules, run
 
 
-def run_on_cluster(directory: Path, *command: str | Path, shards: int = 3) -> None:
+def run_on_cluster(directory: Path, *command: str | Path, shards: int = min(3, SHARDS)) -> None:
     with DevCluster("--shards", shards) as cluster:
         run(directory, *command, QUARTET_NODES=json.dumps(cluster.nodes))
 

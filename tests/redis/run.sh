@@ -62,7 +62,7 @@ start_cluster() {
     port=$(random_port)
     # The line of the cluster before must not be taken for this one's.
     rm -rf "$work/data" "$work/ready"
-    "$binary" dev --data "$work/data" --port "$port" "${tls[@]}" --json >"$work/ready" 2>"$work/talk" &
+    "$binary" dev --data "$work/data" --port "$port" "${tls[@]}" ${TEST_SHARDS:+--shards "$TEST_SHARDS"} --json >"$work/ready" 2>"$work/talk" &
     cluster=$!
     for ((second = 0; second < 600; second++)); do
       if [ -s "$work/ready" ]; then return; fi

@@ -48,6 +48,8 @@ impl ReloadingReplicas {
     pub fn begin(&mut self, mut group: Group, work: u64) {
         let data_bytes = group.machine.bytes();
         let allocated_bytes = group.machine.allocated_bytes();
+        // Stable reads begin them again, if they are still on when the group returns.
+        group.machine.end_versions();
         let StateMachine::Shard(shard) = &mut group.machine else { unreachable!("only a shard has slots") };
         let replaced = shard.release_data();
         loader_of(&mut group).free_first(replaced);
@@ -70,9 +72,13 @@ impl ReloadingReplicas {
         self.replicas.contains_key(&id)
     }
 
-    /// The group of a replica that is being reloaded, for the status. It has no data.
-    pub fn group(&self, id: GroupId) -> Option<&Group> {
-        self.replicas.get(&id).map(|reloading| &reloading.group)
+    /// Their groups, which have no data.
+    pub fn groups(&self) -> impl Iterator<Item = &Group> {
+        self.replicas.values().map(|reloading| &reloading.group)
+    }
+
+    pub(crate) fn groups_mut(&mut self) -> impl Iterator<Item = &mut Group> {
+        self.replicas.values_mut().map(|reloading| &mut reloading.group)
     }
 
     /// Whether no replica is being reloaded.

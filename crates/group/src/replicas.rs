@@ -39,6 +39,16 @@ impl Replicas {
         self.rebuilding.is_empty() && self.reloading.is_empty()
     }
 
+    /// The groups that run or are being reloaded. Both can keep states for backups.
+    pub fn all_groups(&self) -> impl Iterator<Item = &Group> {
+        self.groups.values().chain(self.reloading.groups())
+    }
+
+    /// The same groups, for changing those states.
+    pub fn all_groups_mut(&mut self) -> impl Iterator<Item = &mut Group> {
+        self.groups.values_mut().chain(self.reloading.groups_mut())
+    }
+
     /// The state of this worker's replica of a shard.
     pub fn shard_machine(&self, group: GroupId) -> Option<&ShardMachine> {
         self.groups.get(&group)?.shard()

@@ -118,6 +118,10 @@ pub fn describe(event: &Event) -> (Level, String) {
         Event::SnapshotOffered { group, to, index } => {
             (Level::INFO, format!("offering a snapshot of {} at index {index} to node {to}", name(*group)))
         }
+        Event::ReloadBegun { group } => (
+            Level::INFO,
+            format!("received a large snapshot of {}; other nodes serve its requests while this one frees the old data and loads the new", name(*group)),
+        ),
         Event::SnapshotInstalled { group, index, fetched_slots, kept_slots } => (
             Level::INFO,
             format!(

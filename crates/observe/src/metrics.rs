@@ -408,7 +408,8 @@ impl Metrics {
             | Event::DiskSpace { .. }
             | Event::SpaceRanOut { .. }
             | Event::DiskStalled { .. }
-            | Event::LogSynced { .. } => {}
+            | Event::LogSynced { .. }
+            | Event::ReloadBegun { .. } => {}
         }
     }
 

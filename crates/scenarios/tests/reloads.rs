@@ -2,12 +2,14 @@
 
 use crate::cluster::{Cluster, text};
 use node::Core;
-use proto::ids::{NodeId, ShardId};
+use proto::ids::{LogIndex, NodeId, ShardId};
 use proto::peer::{Message, SnapshotStep};
 use proto::values::reply::Reply;
 use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Duration;
 use storage::disk::Disk;
+use storage::snapshot::Partial;
 use worker::config::CatchUpBudgets;
 use worker::io::Input;
 
@@ -22,8 +24,8 @@ fn is_reloading(cluster: &Cluster) -> bool {
     returning(cluster).reloads(ShardId(0).group())
 }
 
-/// One shard on three nodes. The last has just started, and has missed writes of `changed` keys.
-fn with_missed_writes(changed: usize, value_bytes: usize) -> Cluster {
+/// One shard on three nodes.
+fn filled() -> Cluster {
     let cluster =
         Cluster::stopped(3, 1).configured(|config| config.catch_up = CatchUpBudgets::scaled(1_000, 1));
     let mut cluster = cluster.upgraded();
@@ -32,15 +34,39 @@ fn with_missed_writes(changed: usize, value_bytes: usize) -> Cluster {
     }
     cluster.call(0, "SET version old");
     cluster.pass(600);
-    cluster.kill(RETURNING);
+    cluster
+}
+
+fn overwrite(cluster: &mut Cluster, changed: usize, value_bytes: usize) {
     cluster.pass(1_500);
     for key in (0..changed).cycle().take(KEYS) {
         assert_eq!(cluster.call(0, &format!("SET k{key} <{value_bytes}B>")), Reply::OK);
     }
     cluster.call(0, "SET version new");
     cluster.pass(600);
+}
+
+/// The last node has just started, and has missed writes of `changed` keys.
+fn with_missed_writes(changed: usize, value_bytes: usize) -> Cluster {
+    let mut cluster = filled();
+    cluster.kill(RETURNING);
+    overwrite(&mut cluster, changed, value_bytes);
     cluster.start(RETURNING);
     cluster
+}
+
+/// Cuts the last node off until it needs a reload, and lets that begin.
+fn reload_after_partition(cluster: &mut Cluster) {
+    cluster.part(&[RETURNING]);
+    overwrite(cluster, KEYS, 10_001);
+    cluster.part(&[]);
+    step_disk_until(cluster, is_reloading);
+}
+
+fn set_stable_reads(cluster: &mut Cluster, mode: &str) {
+    let change = metadata::settings::change("stable-reads", mode).expect("the mode is valid");
+    cluster.inputs.push_back((0, Input::Change { change }));
+    cluster.pass(3_000);
 }
 
 /// Lets the returning node's disk work step by step, until `is_reached`. It then hangs.
@@ -148,4 +174,49 @@ fn a_leader_sends_no_faster_than_its_follower_writes() {
     cluster.resume_disk();
     assert_catches_up(&mut cluster);
     assert_eq!(offers.get(), 1);
+}
+
+#[test]
+fn a_backup_that_ends_during_a_reload_releases_its_state() {
+    let mut cluster = filled();
+    let at = returning(&cluster).next_point_in_time(Duration::from_millis(50));
+    cluster.inputs.push_back((RETURNING, Input::KeepPointInTime { at }));
+    cluster.pass(500);
+    reload_after_partition(&mut cluster);
+    assert!(returning(&cluster).point_in_time_in_memory().is_some(), "the driver may move it to a file");
+    cluster.inputs.push_back((RETURNING, Input::ReleasePointInTime { at }));
+    cluster.round();
+    cluster.resume_disk();
+    assert_catches_up(&mut cluster);
+    assert!(returning(&cluster).point_in_time_of(ShardId(0), at).is_none());
+}
+
+#[test]
+fn a_reloaded_replica_keeps_earlier_versions_only_for_stable_reads() {
+    for mode in ["off", "on"] {
+        let mut cluster = filled();
+        set_stable_reads(&mut cluster, "on");
+        reload_after_partition(&mut cluster);
+        set_stable_reads(&mut cluster, mode);
+        cluster.resume_disk();
+        // A node keeps no cut for 15 s after its disk has hung.
+        cluster.pass(18_000);
+        assert_eq!(cluster.call(RETURNING, "GET@causal version"), text("new"));
+        let shard = returning(&cluster).shard_machine(ShardId(0).group());
+        assert_eq!(shard.expect("it is back").earlier_versions().is_some(), mode == "on");
+    }
+}
+
+#[test]
+fn the_partial_file_of_a_replica_that_never_came_to_exist_is_removed() {
+    let mut cluster = Cluster::new(4, 1).upgraded();
+    let group = ShardId(0).group();
+    let spare =
+        cluster.workers().position(|core| core.shard_machine(group).is_none()).expect("one has no replica");
+    cluster.kill(spare);
+    let ops = Partial::new(group, LogIndex(9)).next_job().expect("it has a header");
+    storage::disk::run(&mut cluster.data_dirs[spare], &ops).expect("written");
+    cluster.start(spare);
+    cluster.pass(62_000);
+    assert_eq!(cluster.data_dirs[spare].len_bytes("incoming-1.part"), Ok(None));
 }

@@ -132,6 +132,11 @@ pub enum Event {
         /// The last entry that the snapshot contains.
         index: LogIndex,
     },
+    /// A replica has left service, to load a large snapshot in place of its data.
+    ReloadBegun {
+        /// The group.
+        group: GroupId,
+    },
     /// This node has installed a snapshot that it received.
     SnapshotInstalled {
         /// The group.

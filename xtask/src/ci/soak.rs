@@ -18,7 +18,8 @@ const THREE_CORES: &[(&str, &str)] = &[("QUARTET_CORES", "3")];
 
 /// Every step of the soak.
 pub(super) fn steps() -> Vec<Step> {
-    [behaviour(), test_build(), three_cores(), platforms(), simulation(), release_binary()].concat()
+    [behaviour(), test_build(), three_cores(), one_shard(), platforms(), simulation(), release_binary()]
+        .concat()
 }
 
 fn behaviour() -> Vec<Step> {
@@ -295,6 +296,26 @@ fn test_build() -> Vec<Step> {
             ..TEST
         },
     ]
+}
+
+/// The suites with other projects' clients, on clusters of one shard.
+fn one_shard() -> Vec<Step> {
+    let names = [
+        ("clients", "one-shard-clients"),
+        ("client-packages", "one-shard-client-packages"),
+        ("tls-clients", "one-shard-tls-clients"),
+        ("applications", "one-shard-applications"),
+        ("go-redis", "one-shard-go-redis"),
+        ("failover", "one-shard-failover"),
+        ("redis-units", "one-shard-redis-units"),
+    ];
+    let usual = behaviour();
+    let mut steps = Vec::new();
+    for (usual_name, name) in names {
+        let step = usual.iter().find(|step| step.name == usual_name).expect("the soak has this step");
+        steps.push(Step { name, environment: &[("TEST_SHARDS", "1")], ..*step });
+    }
+    steps
 }
 
 /// By default a node on a small machine has one worker thread. These steps give each node three.

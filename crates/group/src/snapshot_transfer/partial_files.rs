@@ -1,7 +1,8 @@
 //! The partial files of one worker, to which arriving slots are written.
 //!
 //! Invariant: one job is in flight, because WAL segments and complete snapshots use the same disk
-//! thread. What waits for it is bounded by the sender's `MAX_UNWRITTEN_SNAPSHOT_BYTES`.
+//! thread. What waits for it is bounded by the sender's `MAX_UNWRITTEN_SNAPSHOT_BYTES`, or by the
+//! size of the snapshot if the sender speaks protocol 16.
 
 use maps::SmallMap;
 use proto::ids::{GroupId, LogIndex, Slot};
@@ -67,12 +68,14 @@ impl PartialFiles {
         self.files.get(&group).map_or(0, Partial::unwritten_bytes)
     }
 
-    /// The next job and its group, unless one is in flight. The longest queue goes first.
+    /// The next job and its group, unless one is in flight. The shortest queue goes first, so a
+    /// large snapshot does not hold up that of the metadata.
     pub(super) fn next_job(&mut self) -> Option<(GroupId, Vec<DiskOp>)> {
         if self.writing.is_some() {
             return None;
         }
-        let (group, file) = self.files.iter_mut().max_by_key(|(_, file)| file.unwritten_bytes())?;
+        let waiting = self.files.iter_mut().filter(|(_, file)| file.unwritten_bytes() > 0);
+        let (group, file) = waiting.min_by_key(|(_, file)| file.unwritten_bytes())?;
         let ops = file.next_job()?;
         self.writing = Some(*group);
         Some((*group, ops))
@@ -94,5 +97,28 @@ impl PartialFiles {
     /// Returns the operations that remove a group's file.
     pub(super) fn remove(&mut self, group: GroupId) -> Vec<DiskOp> {
         self.files.remove(&group).map(|_| Partial::remove(group)).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_file_is_complete_before_a_large_one() {
+        let mut files = PartialFiles::default();
+        for group in [GroupId::METADATA, GroupId(1)] {
+            files.begin(group, LogIndex(5), &BTreeMap::new());
+        }
+        files.append(
+            GroupId(1),
+            Slot(0),
+            1,
+            SlotPiece { number: 0, last: true, data: vec![0; 1 << 22].into() },
+        );
+        files.next_job();
+        files.end_job();
+        assert!(files.take_written(GroupId::METADATA).is_some());
+        assert!(files.take_written(GroupId(1)).is_none());
     }
 }

@@ -611,7 +611,7 @@ impl Core {
 
     /// Frees a captured state that the driver has written to this file.
     pub fn store_point_in_time(&mut self, group: GroupId, at: Timestamp, file: Arc<dyn StoredFile>) {
-        if let Some(group) = self.env.replicas.groups.get_mut(&group) {
+        if let Some(group) = self.env.replicas.all_groups_mut().find(|it| it.id() == group) {
             group.store_point_in_time(at, file, &mut self.env.remains);
         }
     }

@@ -166,6 +166,7 @@ impl Core {
     /// Takes a replica out of service to load its snapshot, which `work` has made durable.
     fn begin_reload(&mut self, id: GroupId, work: u64) {
         reached(Mark::ReplicaReloaded);
+        self.env.outputs.events.push(Event::ReloadBegun { group: id });
         self.with_tentative(|tentative, ctx| {
             tentative.keep_values(ctx, id);
             tentative.journal_values_for_snapshot(ctx, id);

@@ -381,7 +381,9 @@ impl Core {
                 .replicas
                 .groups
                 .get(&placement.shard.group())
-                .or_else(|| self.env.replicas.reloading.group(placement.shard.group()))
+                .or_else(|| {
+                    self.env.replicas.reloading.groups().find(|it| it.id() == placement.shard.group())
+                })
                 .map(|group| self.group_status(group)),
         }
     }

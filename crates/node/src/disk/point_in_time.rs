@@ -97,7 +97,7 @@ impl Backups {
     /// Releases the state as of this time.
     pub(crate) fn release(&mut self, replicas: &mut Replicas, remains: &mut LazyFree, at: Timestamp) {
         self.leases.remove(&at);
-        for group in replicas.groups.values_mut() {
+        for group in replicas.all_groups_mut() {
             group.release_point_in_time(at, remains);
         }
     }
@@ -110,8 +110,8 @@ impl Backups {
         if self.leases.is_empty() {
             return None;
         }
-        let groups = replicas.groups.iter();
-        let mut all = groups.flat_map(|(id, group)| group.points_in_time().iter().map(|it| (*id, it)));
+        let groups = replicas.all_groups();
+        let mut all = groups.flat_map(|group| group.points_in_time().iter().map(|it| (group.id(), it)));
         all.find_map(|(id, snapshot)| match snapshot {
             PointInTimeSnapshot::Kept(kept) if kept.stored.is_none() => Some((id, &**kept)),
             _ => None,

@@ -123,6 +123,11 @@ impl RecoveredCore {
             let recovers = copy
                 .as_ref()
                 .and_then(|(_, copy)| forced_recovery::wanted(id, me, copy, found.replica, found.gone));
+            // A new replica has no record in the WAL until its snapshot has arrived.
+            if let Some(partial) = Partial::recover(disk, id)? {
+                reached(Mark::PartialFoundAtStart);
+                partials.insert(id, partial);
+            }
             let replica = match recovers.or(found.replica) {
                 Some(replica) => replica,
                 None if found.gone.is_none() && wanted == Some(bootstrap_replica(me)) => {
@@ -135,10 +140,6 @@ impl RecoveredCore {
                 }
                 None => continue,
             };
-            if let Some(partial) = Partial::recover(disk, id)? {
-                reached(Mark::PartialFoundAtStart);
-                partials.insert(id, partial);
-            }
             let mut machine = empty_machine(id, &genesis, config.planted);
             if found.replica.is_none() && recovers.is_none() {
                 // In an emptied data directory, a replica exists only once it has been rebuilt.

@@ -152,6 +152,7 @@ kinds! {
         RebuildBegun "rebuild begun" = Observation::RebuildBegun { .. },
         RebuildWanted "rebuild wanted" = Observation::RebuildWanted { .. },
         ReplicaRebuilt "replica rebuilt" = Observation::ReplicaRebuilt { .. },
+        ReloadBegun "reload begun" = Observation::ReloadBegun { .. },
         SnapshotWritten "snapshot written" = Observation::SnapshotWritten { .. },
         SnapshotOffered "snapshot offered" = Observation::SnapshotOffered { .. },
         SnapshotInstalled "snapshot installed" = Observation::SnapshotInstalled { .. },

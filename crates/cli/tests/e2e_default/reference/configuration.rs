@@ -81,7 +81,8 @@ fn cluster_settings_are_documented() {
          | `stable-reads` | `auto` | `auto`, `on`, `off` | Whether nodes use \
          [stable reads](guarantees.md#stable-reads) for causal requests |\n\
          | `watch-history` | `4mb` | `64kb` to `256mb` | Size of each shard's \
-         [change history](../guide/watches.md#history) |\n\
+         [change history](../guide/watches.md#history). The default is \
+         [higher with few shards](limits.md#limits-of-a-shard) |\n\
          | `voter-regions` | `auto` | regions, separated by commas | The [regions](../operations/regions.md) \
          that get votes, in the order in which leaders prefer them |\n\
          | `archive` | `off` | `expected`, `off` | Whether `doctor` expects an \
