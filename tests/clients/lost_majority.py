@@ -43,6 +43,9 @@ def test_both_fronts_answer_by_the_deadline(cluster):
             same(ask(cluster.http(0), "GET", "/healthz").status, 200)
             # What needs no majority is answered.
             same(wire.do("PING"), Simple("PONG"))
+            # Cluster clients forget the nodes that a map omits, and could then not leave this one.
+            listed = {port for _, _, *nodes in wire.do("CLUSTER", "SLOTS") for _, port, *_ in nodes}
+            same(listed, {cluster.resp(node)[1] for node in range(3)})
             holds(json.loads(wire.do("QUARTET", "STATUS"))["node"] == cluster.nodes[0]["id"], "STATUS is this node's own view")
 
 

@@ -62,6 +62,8 @@ def wait_for_spread_leaders(cluster: DevCluster) -> None:
         maps = []
         for node in range(len(cluster.nodes)):
             with admin(cluster, node) as wire:
+                # Quartet's own clients always get the real map.
+                wire.do("CLIENT", "SETNAME", "quartet-client")
                 maps.append(by_slots(wire))
         counts = sorted(len(slots_of(ranges)) for ranges in maps[0].values())
         return all(found == maps[0] for found in maps) and is_even(counts)

@@ -10,7 +10,8 @@
 //!
 //! Many clients forget every address that `CLUSTER SLOTS` omits, so they could not find the
 //! successor of a node that led all shards. That reply therefore lists the other voters as
-//! replicas.
+//! replicas. A node without the majority lists those that it cannot reach too, or its clients would
+//! know no other node.
 
 use super::node_scope;
 use crate::connection::Connection;
@@ -20,7 +21,7 @@ use metadata::Member;
 use metadata::routing::SlotRange;
 use node::{Core, InfoStats};
 use proto::commands::{ClusterCommand, help};
-use proto::ids::{ClusterId, NodeId, Slot};
+use proto::ids::{ClusterId, GroupId, NodeId, Slot};
 use proto::limits::SLOT_COUNT;
 use proto::peer::versions::OWN_CLIENT_NAME;
 use proto::values::reply::Reply;
@@ -111,14 +112,22 @@ fn slots(core: &Core, ranges: &[SlotRange]) -> Reply {
     Reply::Array(ranges.iter().map(entry).collect())
 }
 
-/// The reachable voters that lead none of the `ranges`, each with one slot that it replicates.
+/// Whether clients should keep a node's address.
+fn may_be_up(core: &Core, node: NodeId) -> bool {
+    // This must hold as soon as the others stop answering, before they count as absent.
+    let voters = core.routing().voters(GroupId::METADATA);
+    let answering = voters.iter().filter(|voter| **voter == core.node() || core.answers(**voter));
+    core.answers(node) || 2 * answering.count() <= voters.len()
+}
+
+/// The voters that may be up and lead none of the `ranges`, each with one slot that it replicates.
 fn standbys<'a>(core: &'a Core, ranges: &[SlotRange]) -> Vec<(Slot, &'a Member)> {
     let routing = core.routing();
     let mut seen: BTreeSet<NodeId> = ranges.iter().map(|range| range.leader.node).collect();
     let shards = routing.voting_map().shards.iter();
     shards
         .flat_map(|shard| shard.replicas.iter().map(|node| (shard.first_slot, *node)))
-        .filter(|(_, node)| seen.insert(*node) && core.answers(*node))
+        .filter(|(_, node)| seen.insert(*node) && may_be_up(core, *node))
         .filter_map(|(slot, node)| Some((slot, routing.members().get(&node)?)))
         .collect()
 }
@@ -162,7 +171,7 @@ fn nodes(core: &Core, map: &ShownMap, me: NodeId) -> String {
             node if node == me => (format!("myself,{role}"), "connected"),
             node if core.answers(node) => (role.to_owned(), "connected"),
             // Clients drop a failed node, and reject a map with uncovered slots.
-            node if runs.contains_key(&node) => (role.to_owned(), "disconnected"),
+            node if runs.contains_key(&node) || may_be_up(core, node) => (role.to_owned(), "disconnected"),
             _ => (format!("{role},fail"), "disconnected"),
         };
         let _ = write!(
