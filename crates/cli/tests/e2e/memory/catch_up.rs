@@ -36,6 +36,5 @@ fn a_full_cache_catches_up_without_a_second_copy() {
     cluster.until(returning, "it has caught up", |status| status.ready && status.catching_up == 0);
     assert!(cluster.socket(returning).info("used_memory") > LIMIT_MIB * MIB * 8 / 10);
     let peak_mib = cluster.peak_resident_bytes(returning) / MIB;
-    println!("the peak was {peak_mib} MiB");
-    assert!(peak_mib < LIMIT_MIB * 5 / 4 + 128);
+    assert!(peak_mib < LIMIT_MIB * 5 / 4 + 128, "the peak was {peak_mib} MiB");
 }
