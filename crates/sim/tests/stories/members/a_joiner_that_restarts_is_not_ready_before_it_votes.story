@@ -16,7 +16,7 @@ No reply from node 3, which affects 16 shards and the metadata group. Start it, 
 4 is assigned a replica shard 0
 4 is assigned a replica shard 1
 4 is assigned a replica shard 2
+4 has rebuilt its replica shard 0
 4 has rebuilt its replica shard 1
 4 has rebuilt its replica shard 2
-4 has rebuilt its replica shard 0
 the metadata group is at 1 2 4; shards: 16 at 1, 16 at 2, 16 at 4
