@@ -131,7 +131,7 @@ fn a_node_leaves_through_its_own_port_and_settings_change() {
     assert!(shown.starts_with("replicas 3 replace-after 90s maxmemory 0 "), "{shown}");
     assert!(
         shown.ends_with(
-            " stable-reads auto watch-history 4mb voter-regions auto archive off local-reads auto"
+            " stable-reads auto watch-history 32mb voter-regions auto archive off local-reads auto"
         ),
         "{shown}"
     );
